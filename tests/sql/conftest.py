@@ -1,4 +1,4 @@
-"""One node for all tests of a module; each test has tables of its own."""
+"""Fixtures for the SQL tests. The tests of a module share one node, and each test starts with fresh tables."""
 
 from contextlib import closing
 
@@ -29,15 +29,15 @@ BATCH_LIMITS = (
 
 
 @pytest.fixture(scope="module")
-def shared(tmp_path_factory):
+def module_session(tmp_path_factory):
     with open_session(tmp_path_factory.mktemp("sql") / "node") as run:
         yield run
 
 
 @pytest.fixture
-def run(shared):
-    """A session of a database without tables."""
-    session = shared.new_session()
+def run(module_session):
+    """Yield a session on a database without tables."""
+    session = module_session.new_session()
     for (name,) in session("SHOW TABLES"):
         session(f'DROP TABLE "{name}"')
     yield session
@@ -68,14 +68,17 @@ def batch_size(request, monkeypatch):
 
 
 @pytest.fixture
-def many(request):
-    """Settings of a test for so many random examples, always the same ones; `--examples N` takes N others each time."""
-    wanted = request.config.getoption("--examples")
+def example_settings(request):
+    """Return a factory of Hypothesis settings for a given number of examples.
+
+    The examples are the same in every run, unless `--examples N` asks for N new random ones.
+    """
+    override = request.config.getoption("--examples")
 
     def settings_for(examples):
         return settings(
-            max_examples=wanted or examples,
-            derandomize=not wanted,
+            max_examples=override or examples,
+            derandomize=not override,
             deadline=None,
             suppress_health_check=list(HealthCheck),
         )
@@ -91,17 +94,17 @@ def database(tmp_path_factory):
 
 @pytest.fixture
 def connect(database):
-    """Makes connections to a database with one empty table; all are closed afterwards."""
-    made = []
+    """Yield a factory of connections to a database with one empty table, and close the connections afterwards."""
+    connections = []
 
-    def one_more(**options) -> dbapi.Connection:
-        made.append(dbapi.connect(database, **options))
-        return made[-1]
+    def new_connection(**options) -> dbapi.Connection:
+        connections.append(dbapi.connect(database, **options))
+        return connections[-1]
 
     with closing(dbapi.connect(database, autocommit=True)) as first:
         for (name,) in first.execute("SHOW TABLES").fetchall():
             first.execute(f'DROP TABLE "{name}"')
         first.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
-    yield one_more
-    for each in made:
+    yield new_connection
+    for each in connections:
         each.close()

@@ -1,4 +1,4 @@
-"""Parameters of types that extend ours, as those of numpy, pandas and enum do: they are stored as ours."""
+"""Tests that parameters of subclass types, such as those of numpy, pandas and enum, are stored as their base type."""
 
 import datetime as dt
 from decimal import Decimal
@@ -9,37 +9,39 @@ import pytest
 from argosy import dbapi
 
 
-class Real(float):
-    """Such types numpy has."""
+class FloatSubclass(float):
+    """A float subclass, like `numpy.float64`."""
 
 
-class Text(str):
+class StrSubclass(str):
     def __str__(self):
         return "another"
 
 
-class Whole:
+class IntLike:
     def __index__(self):
         return 7
 
-    def __getitem__(self, place):
+    def __getitem__(self, position):
         return self
 
 
-class Moment(dt.datetime):
-    """As that of pandas."""
+class DatetimeSubclass(dt.datetime):
+    """A datetime subclass, like `pandas.Timestamp`."""
 
 
-class Nothing(dt.datetime):
+class NotATime(dt.datetime):
+    """A datetime subclass without a valid date, like `pandas.NaT`."""
+
     def date(self):
         raise ValueError
 
 
-class Day(dt.date):
+class DateSubclass(dt.date):
     pass
 
 
-class Exact(Decimal):
+class DecimalSubclass(Decimal):
     pass
 
 
@@ -51,8 +53,8 @@ class Colour(StrEnum):
     RED = "red"
 
 
-class Row:
-    """An array, which is no Sequence."""
+class ArrayRow:
+    """An array-like row that is not a `Sequence`."""
 
     def __init__(self, *values):
         self.values = values
@@ -60,45 +62,48 @@ class Row:
     def __len__(self):
         return len(self.values)
 
-    def __getitem__(self, place):
-        return self.values[place]
+    def __getitem__(self, position):
+        return self.values[position]
 
 
 @pytest.mark.parametrize(
-    ("given", "stored"),
+    ("value", "stored"),
     [
-        (Real(1.5), 1.5),
-        (Text("a"), "a"),
-        (Whole(), 7),
-        (Moment(2024, 2, 29, 1, 2, 3, 4), dt.datetime(2024, 2, 29, 1, 2, 3, 4)),
-        (Day(2024, 2, 29), dt.date(2024, 2, 29)),
-        (Exact("1.50"), Decimal("1.50")),
+        (FloatSubclass(1.5), 1.5),
+        (StrSubclass("a"), "a"),
+        (IntLike(), 7),
+        (DatetimeSubclass(2024, 2, 29, 1, 2, 3, 4), dt.datetime(2024, 2, 29, 1, 2, 3, 4)),
+        (DateSubclass(2024, 2, 29), dt.date(2024, 2, 29)),
+        (DecimalSubclass("1.50"), Decimal("1.50")),
         (Level.LOW, 1),
         (Colour.RED, "red"),
         (bytearray(b"a"), b"a"),
         (memoryview(b"a"), b"a"),
     ],
 )
-def test_a_value_of_a_type_that_extends_ours_is_stored_as_ours(connect, given, stored):
-    one = connect()
-    ((found,),) = one.execute("SELECT ?", (given,))
-    assert found == stored and type(found) is type(stored)
-    kind = one.execute("SELECT ? AS v", (stored,)).description[0][1]
-    one.execute(f"CREATE TABLE a (k INTEGER PRIMARY KEY, v {kind})")
-    one.executemany("INSERT INTO a VALUES (?, ?)", [(1, given), (2, None), Row(3, stored)])
-    found = one.execute("SELECT v FROM a WHERE v = ?", Row(given)).fetchall()
-    assert found == [(stored,)] * 2 and type(found[0][0]) is type(stored)
+def test_subclass_value_is_stored_as_its_base_type(connect, value, stored):
+    connection = connect()
+    ((result,),) = connection.execute("SELECT ?", (value,))
+    assert result == stored and type(result) is type(stored)
+    type_name = connection.execute("SELECT ? AS v", (stored,)).description[0][1]
+    connection.execute(f"CREATE TABLE a (k INTEGER PRIMARY KEY, v {type_name})")
+    connection.executemany("INSERT INTO a VALUES (?, ?)", [(1, value), (2, None), ArrayRow(3, stored)])
+    result = connection.execute("SELECT v FROM a WHERE v = ?", ArrayRow(value)).fetchall()
+    assert result == [(stored,)] * 2 and type(result[0][0]) is type(stored)
 
 
-@pytest.mark.parametrize("given", [Real("nan"), Nothing(1, 1, 1), Moment(2024, 1, 1, tzinfo=dt.UTC), Text("\ud800")])
-def test_what_none_of_our_types_holds_is_refused_in_one_that_extends_it(connect, given):
-    one = connect()
+@pytest.mark.parametrize(
+    "value",
+    [FloatSubclass("nan"), NotATime(1, 1, 1), DatetimeSubclass(2024, 1, 1, tzinfo=dt.UTC), StrSubclass("\ud800")],
+)
+def test_invalid_subclass_value_is_rejected(connect, value):
+    connection = connect()
     with pytest.raises(dbapi.DatabaseError, match=r"^22"):
-        one.execute("SELECT ?", (given,))
+        connection.execute("SELECT ?", (value,))
     with pytest.raises(dbapi.DatabaseError, match=r"^22"):
-        one.executemany("INSERT INTO t VALUES (1, ?)", [(given,)])
+        connection.executemany("INSERT INTO t VALUES (1, ?)", [(value,)])
 
 
-def test_one_value_is_no_row(connect):
-    with pytest.raises(dbapi.ProgrammingError, match="is one with one value"):
-        connect().execute("SELECT ?", Whole())
+def test_indexable_scalar_is_not_a_parameter_sequence(connect):
+    with pytest.raises(dbapi.ProgrammingError, match="pass a single value as a tuple"):
+        connect().execute("SELECT ?", IntLike())

@@ -1,11 +1,22 @@
-"""Random expressions that mean the same here and in sqlite3.
+"""A generator of random expressions that mean the same in Argosy and in SQLite.
 
-Forms are templates: `{int}` is an expression of that kind, `{k}` one of the kind that is wanted, `{x}` one of any kind,
-the same in the whole form; `{column}` is a column, `{value}` a value of its kind; `{more}` goes on without brackets.
-Left out, since the two differ on purpose (sql_lite_frontend/__init__.py), are: x / 0 and sums beyond 64 bits; texts
-beside numbers, and truths as numbers; NUMERICs divided, as sqlite3 has none that are exact; casts of REALs to INTEGER,
-which are rounded here and cut there, and of any number but an INTEGER to TEXT; BLOB || BLOB, a TEXT there; upper and
-lower of letters beyond ASCII; SUBSTR of an empty BLOB and HEX of NULL, which are NULL and empty there.
+Expressions are built from templates, in which a "kind" is the short name of a SQL type. The placeholders are:
+
+- `{int}`, `{text}` and so on: an expression of that kind.
+- `{k}`: an expression of the requested kind.
+- `{x}`: an expression of a random kind, which is the same throughout the template.
+- `{column}` and `{value}`: a column, and a value of its kind.
+- `{more}`: a suffix that continues the expression without parentheses.
+
+The two databases differ on purpose in the following cases (see docs/sql.md), so these are never generated:
+
+- Division by zero, and sums that overflow 64 bits.
+- Text mixed with numbers, and booleans used as numbers.
+- Division of NUMERIC values, because SQLite has no exact decimals.
+- Casts of REAL to INTEGER, which Argosy rounds and SQLite truncates, and of numbers other than INTEGER to TEXT.
+- BLOB || BLOB, which is TEXT in SQLite.
+- UPPER and LOWER of non-ASCII letters.
+- SUBSTR of an empty BLOB, which is NULL in SQLite, and HEX of NULL, which is empty in SQLite.
 """
 
 import re
@@ -16,7 +27,7 @@ from decimal import Decimal
 from random import Random
 from typing import Any
 
-Columns = dict[str, str]  # the kinds of columns by how they are written
+Columns = dict[str, str]  # Maps each column, as it is written in SQL, to its kind.
 
 TEXTS = ("", "a", "b", "B", "ab", "ba", "é", "%", "_a", " a ", "😀")
 BLOBS = (b"", b"\x00", b"\x01", b"a", b"\xff\x00", b"a\x01")
@@ -101,7 +112,7 @@ TEMPLATES: dict[str, tuple[str, ...]] = {
     "date": ("date({time})",),
     "time": ("datetime({date})",),
 }
-# What may stand behind an expression of its kind, and behind each other: it matters what binds more tightly.
+# Suffixes that can follow an expression of each kind, and each other. They test operator precedence.
 SUFFIX_TEMPLATES: dict[str, tuple[str, ...]] = {
     "int": (" + {int}", " - {int}", " * 3", " / 2", " % 3"),
     "real": (" + {real}", " - {int}", " * 0.5", " / 4"),
@@ -113,7 +124,7 @@ SUFFIX_TEMPLATES: dict[str, tuple[str, ...]] = {
         *(" IS DISTINCT FROM {bool}", " IS NOT DISTINCT FROM {bool}") * MODERN_SQLITE,
     ),
 }
-# What is said of a column alone becomes spans of keys and indexes.
+# Predicates on a bare column, which the optimizer can turn into primary key or index spans.
 SARGABLE_TEMPLATES = (
     *("{column} = {value}",) * 4,
     "{column} >= {value}",
@@ -132,14 +143,14 @@ SARGABLE_TEMPLATES = (
 
 
 def to_sqlite(value: Any) -> Any:
-    """A value as sqlite3 has it."""
+    """Convert a value to its SQLite representation."""
     if isinstance(value, Decimal):
         return float(value)
     return str(value) if isinstance(value, date) else value
 
 
 def to_literal(value: Any) -> str:
-    """A value as a statement has it."""
+    """Format a value as a SQL literal."""
     if value is None:
         return "NULL"
     if isinstance(value, str | date):
@@ -150,7 +161,10 @@ def to_literal(value: Any) -> str:
 
 @dataclass(frozen=True)
 class Scope:
-    """Columns by how they are written; `around`: what subqueries may use of them, None where there may be none."""
+    """The columns that an expression can use.
+
+    `outer` holds the columns that its subqueries can use, or None if subqueries are not allowed.
+    """
 
     columns: Columns
     outer: Columns | None = None
@@ -158,25 +172,28 @@ class Scope:
 
 @dataclass
 class ExpressionGenerator:
-    """Makes the expressions of one statement; `given` are its parameters by name, None where it may have none."""
+    """A generator of the expressions of one statement.
+
+    `params` collects the statement's parameters by name. It is None if parameters are not allowed.
+    """
 
     rng: Random
     params: dict[str, Any] | None = field(default_factory=dict)
 
     def one_in(self, n: int) -> bool:
-        """True once in so many times."""
+        """Return True with probability 1/n."""
         return self.rng.randrange(n) == n - 1
 
     def repeat(self, low: int, high: int) -> range:
-        """So many times."""
+        """Return a range whose length is random, from `low` to `high` inclusive."""
         return range(self.rng.randint(low, high))
 
     def kind(self, columns: Columns) -> str:
-        """A kind, most often that of a column."""
+        """Choose a kind, usually that of one of `columns`."""
         return self.rng.choice(KINDS if not columns or self.one_in(4) else list(columns.values()))
 
     def random_value(self, kind: str) -> Any:
-        """A value of this kind."""
+        """Return a random Python value of this kind."""
         rng = self.rng
         match kind:
             case "int":
@@ -194,11 +211,11 @@ class ExpressionGenerator:
         return rng.choice(TEXTS if kind == "text" else BLOBS)
 
     def value(self, kind: str) -> str:
-        """A value of this kind, or NULL."""
+        """Return the SQL for a random value of this kind, or for NULL."""
         return self.literal_or_parameter(None if self.one_in(10) else self.random_value(kind))
 
     def literal_or_parameter(self, value: Any) -> str:
-        """A value in the text, or a parameter."""
+        """Return the SQL for `value`, as either a literal or a parameter."""
         if self.params is None or not self.one_in(3):
             return to_literal(value)
         name = f"p{len(self.params)}"
@@ -206,37 +223,40 @@ class ExpressionGenerator:
         return f":{name}"
 
     def bind_parameters(self, text: str) -> tuple[str, dict[str, Any] | tuple[Any, ...]]:
-        """A statement and its parameters, by name or in their order; what was made and not taken has others."""
-        assert self.params is not None, "there are parameters"
+        """Return the statement and its parameters, in either named or positional style.
+
+        Parameters of expressions that were generated but not used in `text` are left out.
+        """
+        assert self.params is not None, "this generator must allow parameters"
         names = re.findall(r":(p\d+)", text)
         if self.one_in(2):
             return re.sub(r":p\d+", "?", text), tuple(self.params[name] for name in names)
         return text, {name: self.params[name] for name in names}
 
     def expression(self, scope: Scope, kind: str, depth: int = 2) -> str:
-        """An expression of this kind."""
-        own = [name for name, each in scope.columns.items() if each == kind]
+        """Return a random expression of this kind."""
+        candidates = [name for name, each in scope.columns.items() if each == kind]
         if depth <= 0 or self.one_in(3):
-            return self.rng.choice(own) if own and not self.one_in(4) else self.value(kind)
+            return self.rng.choice(candidates) if candidates and not self.one_in(4) else self.value(kind)
         if kind == "bool" and scope.columns and not self.one_in(3):
             return f"({self.fill_template(scope, kind, self.rng.choice(SARGABLE_TEMPLATES), depth)})"
         return self.fill_template(scope, kind, self.rng.choice(TEMPLATES[kind] + COMMON_TEMPLATES), depth)
 
     def fill_template(self, scope: Scope, kind: str, template: str, depth: int) -> str:
-        """A template, filled."""
-        column, other = "", ""
+        """Replace the placeholders of a template with random SQL."""
+        column, operand_kind = "", ""
         if "{column}" in template:
             column = self.rng.choice(list(scope.columns))
-            other = scope.columns[column]
+            operand_kind = scope.columns[column]
         elif "{x}" in template:
-            other = self.kind(scope.columns)
+            operand_kind = self.kind(scope.columns)
 
-        def part(found: re.Match[str]) -> str:
-            match found[1]:
+        def expand(placeholder: re.Match[str]) -> str:
+            match placeholder[1]:
                 case "column":
                     return column
                 case "value":
-                    return self.value("int" if other in ("real", "num") and self.one_in(3) else other)
+                    return self.value("int" if operand_kind in ("real", "num") and self.one_in(3) else operand_kind)
                 case "more":
                     return self.fill_template(scope, kind, self.rng.choice(SUFFIX_TEMPLATES.get(kind, ("",))), depth)
                 case "pattern":
@@ -244,7 +264,7 @@ class ExpressionGenerator:
                 case "k":
                     return self.expression(scope, kind, depth - 1)
                 case "x":
-                    return self.expression(scope, other, depth - 1)
-            return self.expression(scope, found[1], depth - 1)
+                    return self.expression(scope, operand_kind, depth - 1)
+            return self.expression(scope, placeholder[1], depth - 1)
 
-        return re.sub(r"{(\w+)}", part, template)
+        return re.sub(r"{(\w+)}", expand, template)

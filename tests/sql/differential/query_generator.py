@@ -1,10 +1,15 @@
-"""Random queries over random tables that give the same rows here and in sqlite3.
+"""A generator of random queries that return the same rows in Argosy and in SQLite.
 
-Beside what tests/sql/differential/expression_generator.py leaves out: LIMIT stands behind an order that leaves no choice; columns of a
-grouped query are grouped or aggregated; of aggregates that depend on an order, only what does not is looked at; RIGHT
-JOIN stands before all others and in no inner query, as sqlite3 3.40 loses rows of a later one and refuses some ON then.
-Not supported here, so not asked: subqueries that need both sides of an outer join in its ON, columns from outside in
-names of WITH, and aggregates of columns from outside.
+These restrictions apply in addition to those of tests/sql/differential/expression_generator.py:
+
+- LIMIT only follows an ORDER BY that determines the result.
+- The columns of a grouped query are grouped or aggregated.
+- Aggregates that depend on row order are only observed in ways that do not, such as by their length.
+- RIGHT JOIN is always the first join and never in a nested query. SQLite 3.40 loses rows of a later RIGHT JOIN, and
+  rejects some ON clauses in such queries.
+
+Argosy does not support the following, so they are not generated: a subquery in the ON clause of an outer join that
+refers to both sides, outer columns in a WITH query, and aggregates over outer columns.
 """
 
 from dataclasses import dataclass
@@ -39,13 +44,13 @@ JOINS = ("JOIN", "LEFT JOIN", "CROSS JOIN")
 
 
 def quote_name(name: str) -> str:
-    """A name, whatever is in it."""
+    """Quote an identifier, unless it is one of a few plain names."""
     return name if name in ("a", "b", "c", "t", "u") else f'"{name}"'
 
 
 @dataclass(frozen=True)
 class Relation:
-    """A table or a query: the kinds of its columns by name; `key`: those that name one row, in their order."""
+    """A table or query. `columns` maps names to kinds, and `key` lists the primary key columns in order."""
 
     name: str
     columns: Columns
@@ -54,17 +59,17 @@ class Relation:
 
 @dataclass
 class QueryGenerator(ExpressionGenerator):
-    """Makes queries over `tables`."""
+    """A generator of queries over `tables`."""
 
     tables: tuple[Relation, ...] = ()
     alias_count: int = 0
 
     def kinds(self, max_columns: int = 3) -> list[str]:
-        """Kinds of a result's columns."""
+        """Choose the kinds of a result's columns."""
         return [self.kind(self.rng.choice(self.tables).columns) for _ in self.repeat(1, max_columns)]
 
     def expression(self, scope: Scope, kind: str, depth: int = 2) -> str:
-        """An expression, or a subquery."""
+        """Return a random expression, which may be a subquery."""
         if scope.outer is None or depth < 2 or not self.one_in(8):
             return super().expression(scope, kind, depth)
         outer, level = scope.outer, 0 if self.one_in(4) else -1
@@ -79,12 +84,12 @@ class QueryGenerator(ExpressionGenerator):
     # -- FROM ----------------------------------------------------------------------------------------------------------
 
     def from_item(self, outer: Columns, level: int) -> tuple[str, Relation]:
-        """A table, or a query over others, with a name of its own."""
+        """Return a table or derived table with a new alias."""
         self.alias_count += 1
         name = f"x{self.alias_count}"
         if level <= 0 or not self.one_in(5):
-            found = self.rng.choice(self.tables)
-            return f"{quote_name(found.name)} AS {name}", Relation(name, found.columns, found.key)
+            table = self.rng.choice(self.tables)
+            return f"{quote_name(table.name)} AS {name}", Relation(name, table.columns, table.key)
         kinds = self.kinds(2)
         if self.one_in(4):
             rows = (", ".join(map(self.value, kinds)) for _ in self.repeat(1, 4))
@@ -96,33 +101,35 @@ class QueryGenerator(ExpressionGenerator):
         return f"({text}) AS {name}", Relation(name, dict(zip(names, kinds, strict=True)))
 
     def from_clause(self, outer: Columns, level: int) -> tuple[str, Scope]:
-        """What stands behind FROM, and the columns that may be named then; below level 0 there are no subqueries."""
+        """Return a FROM clause and the scope that it defines. A negative `level` allows no subqueries."""
         text, first = self.from_item(outer, level)
-        if self.one_in(2):  # one table, whose columns need no other name
+        if self.one_in(2):  # A single table, whose columns need no qualifier.
             columns = {quote_name(name): kind for name, kind in first.columns.items()}
             return text, Scope(columns, outer | columns if level >= 0 else None)
         columns = _qualified_columns(first)
         for position in self.repeat(0, 2 if level > 0 else 1):
-            more, item = self.from_item(outer, level)
+            item_text, item = self.from_item(outer, level)
             join = (
                 "RIGHT JOIN"
                 if MODERN_SQLITE and level > 0 and not position and self.one_in(4)
                 else self.rng.choice(JOINS)
             )
-            text += f" {join} {more}"
+            text += f" {join} {item_text}"
             left, right = columns, _qualified_columns(item)
             columns = left | right
-            both = [name for name, kind in item.columns.items() if first.columns.get(name) == kind]
-            if both and not position and join in ("JOIN", "LEFT JOIN") and self.one_in(4):
-                text += f" USING ({', '.join(map(quote_name, both))})"
+            common = [name for name, kind in item.columns.items() if first.columns.get(name) == kind]
+            if common and not position and join in ("JOIN", "LEFT JOIN") and self.one_in(4):
+                text += f" USING ({', '.join(map(quote_name, common))})"
             elif join != "CROSS JOIN":
-                known = outer if join == "JOIN" and level >= 0 else None
-                text += f" ON {self.join_condition(left, right, known, [f'{item.name}.{quote_name(each)}' for each in item.key])}"
-        outer = {name: kind for name, kind in outer.items() if "." in name}  # others may mean ours now
+                on_outer = outer if join == "JOIN" and level >= 0 else None
+                key = [f"{item.name}.{quote_name(each)}" for each in item.key]
+                text += f" ON {self.join_condition(left, right, on_outer, key)}"
+        # The joined tables may shadow unqualified outer names.
+        outer = {name: kind for name, kind in outer.items() if "." in name}
         return text, Scope(columns, outer | columns if level >= 0 else None)
 
     def join_condition(self, left: Columns, right: Columns, outer: Columns | None, key: list[str]) -> str:
-        """What ON says; most often something is equal, and most often to the right side's key."""
+        """Return an ON condition, which is usually an equality, and usually on the key of the right side."""
         pairs = [(one, other) for one in left for other in right if left[one] == right[other]]
         if not self.one_in(3):
             pairs = [(one, other) for one, other in pairs if other in key] or pairs
@@ -130,13 +137,13 @@ class QueryGenerator(ExpressionGenerator):
         scope = Scope(columns, None if outer is None else outer | columns)
         if not pairs or self.one_in(5):
             return self.expression(scope, "bool", 1)
-        some = [f"{one} = {other}" for one, other in (self.rng.choice(pairs) for _ in self.repeat(1, 2))]
-        return " AND ".join(some + [self.expression(scope, "bool", 1) for _ in self.repeat(0, 1)])
+        equalities = [f"{one} = {other}" for one, other in (self.rng.choice(pairs) for _ in self.repeat(1, 2))]
+        return " AND ".join(equalities + [self.expression(scope, "bool", 1) for _ in self.repeat(0, 1)])
 
     # -- SELECT --------------------------------------------------------------------------------------------------------
 
     def select(self, kinds: list[str], outer: Columns, level: int, names: list[str] | None = None) -> str:
-        """A query with columns of these kinds."""
+        """Return a SELECT with columns of these kinds."""
         source, scope = self.from_clause(outer, level)
         where = self.where(scope)
         tail, distinct = "", "DISTINCT " if self.one_in(5) else ""
@@ -146,7 +153,7 @@ class QueryGenerator(ExpressionGenerator):
         return f"SELECT {distinct}{outputs} FROM {source}{where}{tail}"
 
     def where(self, scope: Scope) -> str:
-        """WHERE, or nothing; what it says of columns alone becomes spans of keys and indexes."""
+        """Return a WHERE clause or an empty string. Most of its predicates can become primary key or index spans."""
         if self.one_in(3):
             return ""
         parts = [
@@ -157,50 +164,51 @@ class QueryGenerator(ExpressionGenerator):
         return f" WHERE {' AND '.join(parts)}"
 
     def outputs(self, scope: Scope, kinds: list[str], names: list[str] | None) -> str:
-        """The columns of a result."""
-        made = [self.expression(scope, kind, self.rng.choice((0, 1, 1, 2))) for kind in kinds]
-        return ", ".join(made if names is None else map("{} AS {}".format, made, map(quote_name, names)))
+        """Return a select list with columns of these kinds."""
+        expressions = [self.expression(scope, kind, self.rng.choice((0, 1, 1, 2))) for kind in kinds]
+        return ", ".join(expressions if names is None else map("{} AS {}".format, expressions, map(quote_name, names)))
 
     def group_by(self, scope: Scope) -> tuple[Scope, str]:
-        """The columns that there are in groups, and what makes these."""
+        """Return the scope after grouping, and the GROUP BY and HAVING clauses."""
         keys = dict[str, str]()
         for kind in self.kinds(2)[self.rng.randrange(2) :]:
-            key = ExpressionGenerator(self.rng, None).expression(Scope(scope.columns), kind, 1)  # each ? is another key
-            if any(name in key for name in scope.columns):  # a constant may be the number of a column
+            # Keys have no parameters, because each occurrence of ? would be a different expression.
+            key = ExpressionGenerator(self.rng, None).expression(Scope(scope.columns), kind, 1)
+            if any(name in key for name in scope.columns):  # A constant could be taken for a column number.
                 keys[key] = kind
-        made = dict(keys)
+        columns = dict(keys)
         for kind in self.kinds(2):
-            made[self.fill_template(scope, kind, self.rng.choice(AGGREGATES.get(kind, ()) + EXTREMES), 1)] = kind
+            columns[self.fill_template(scope, kind, self.rng.choice(AGGREGATES.get(kind, ()) + EXTREMES), 1)] = kind
         outer = scope.outer
         if outer is not None:
             outer = {name: kind for name, kind in outer.items() if name not in scope.columns or name in keys}
-        grouped = Scope(made, outer)
+        grouped = Scope(columns, outer)
         text = f" GROUP BY {', '.join(keys)}" if keys else ""
         return grouped, text + (f" HAVING {self.expression(grouped, 'bool', 1)}" if keys and self.one_in(3) else "")
 
     def query(self, kinds: list[str], outer: Columns, level: int, names: list[str] | None = None) -> str:
-        """One query, or some of them made one."""
+        """Return a SELECT, or several combined by set operations."""
         text = self.select(kinds, outer, level, names)
         if self.one_in(5):
             for _ in self.repeat(1, 2):
                 text += f" {self.rng.choice(SET_OPERATORS)} {self.select(kinds, outer, level, names)}"
         return text
 
-    # -- whole statements ----------------------------------------------------------------------------------------------
+    # -- Complete statements -----------------------------------------------------------------------------------------
 
     def order_by(self, count: int) -> str:
-        """ORDER BY all columns of a result, in some order."""
+        """Return an ORDER BY of all `count` result columns in random order."""
         positions = self.rng.sample(range(1, count + 1), count)
-        ways = ("", "", " DESC", " NULLS LAST", " DESC NULLS FIRST")
-        return " ORDER BY " + ", ".join(f"{each}{self.rng.choice(ways)}" for each in positions)
+        directions = ("", "", " DESC", " NULLS LAST", " DESC NULLS FIRST")
+        return " ORDER BY " + ", ".join(f"{each}{self.rng.choice(directions)}" for each in positions)
 
     def limit(self) -> str:
-        """LIMIT and maybe OFFSET."""
+        """Return a LIMIT clause, sometimes with OFFSET."""
         text = f" LIMIT {self.literal_or_parameter(self.rng.randint(0, 6))}"
         return text + (f" OFFSET {self.literal_or_parameter(self.rng.randint(0, 3))}" if self.one_in(3) else "")
 
     def statement(self) -> tuple[str, bool]:
-        """A query, and whether its rows are in a certain order."""
+        """Return a query, and whether the order of its rows is determined."""
         if self.one_in(4):
             return self.key_ordered_query(), True
         kinds = self.kinds()
@@ -214,25 +222,25 @@ class QueryGenerator(ExpressionGenerator):
         return text + self.order_by(len(kinds)) + (self.limit() if self.one_in(2) else ""), True
 
     def with_clause(self) -> str:
-        """WITH, whose queries are tables from then on."""
-        made = []
+        """Return a WITH clause, and add its queries to `tables`."""
+        definitions = []
         for _ in self.repeat(1, 2):
             kinds = self.kinds()
             names = self.rng.sample(NAMES, len(kinds))
             self.alias_count += 1
             text = self.query(kinds, {}, 0, names)
-            made.append(f"w{self.alias_count} AS ({text})")
+            definitions.append(f"w{self.alias_count} AS ({text})")
             self.tables += (Relation(f"w{self.alias_count}", dict(zip(names, kinds, strict=True))),)
-        return f"WITH {', '.join(made)} "
+        return f"WITH {', '.join(definitions)} "
 
     def key_ordered_query(self) -> str:
-        """Rows of a table in the order of its key, which an index may have, too."""
+        """Return a query whose order is likely to be that of the primary key or an index."""
         table = self.rng.choice(self.tables)
         columns = {quote_name(name): kind for name, kind in table.columns.items()}
         scope = Scope(columns, columns)
         first = [quote_name(name) for name in self.rng.sample(list(table.columns), self.rng.randrange(2))]
-        way = self.rng.choice(("", " DESC"))
-        order = ", ".join(f"{name}{way}" for name in dict.fromkeys((*first, *map(quote_name, table.key))))
+        direction = self.rng.choice(("", " DESC"))
+        order = ", ".join(f"{name}{direction}" for name in dict.fromkeys((*first, *map(quote_name, table.key))))
         where = self.where(scope)
         outputs = "*" if self.one_in(2) else self.outputs(scope, self.kinds(), None)
         return f"SELECT {outputs} FROM {quote_name(table.name)}{where} ORDER BY {order}{self.limit()}"

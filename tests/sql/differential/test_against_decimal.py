@@ -67,11 +67,11 @@ def literal(text: str) -> Term:
     return Term(text, (Decimal(text),) * len(IDS))
 
 
-def applied(form: str, function: Callable, *arguments: Term) -> Term:
+def apply_template(template: str, function: Callable, *arguments: Term) -> Term:
     with localcontext(NUMERIC):
         values = tuple(+Decimal(function(*row)) for row in zip(*(each.values for each in arguments), strict=True))
-    text = form.format(*(each.text for each in arguments))
-    numeric = arguments[0].numeric if form.startswith("CASE") else any(each.numeric for each in arguments)
+    text = template.format(*(each.text for each in arguments))
+    numeric = arguments[0].numeric if template.startswith("CASE") else any(each.numeric for each in arguments)
     return Term(text, values, numeric)
 
 
@@ -81,25 +81,25 @@ def random_term(rng: Random, depth: int) -> Term:
         return Term("t.price", PRICES, numeric=True) if rng.randrange(6) == 5 else literal(rng.choice(LITERALS))
     left = random_term(rng, depth - 1)
     if rng.randrange(3) == 2:
-        return applied(*rng.choice(list(UNARY.items())), left)
+        return apply_template(*rng.choice(list(UNARY.items())), left)
     rights = (random_term(rng, rng.randrange(depth)), Term("t.cents", tuple(map(Decimal, CENTS))), literal("3"))
-    return applied(*rng.choice(list(BINARY.items())), left, rng.choice(rights))
+    return apply_template(*rng.choice(list(BINARY.items())), left, rng.choice(rights))
 
 
 def check_term(run, term: Term) -> None:
-    text, wanted = term.text, list(term.values)
-    found = [value for (value,) in run(f"SELECT {text} FROM t ORDER BY id")]
-    assert found == (wanted if term.numeric else list(map(float, wanted)))
-    assert {type(each) for each in found} == {Decimal if term.numeric else float}
+    text, expected = term.text, list(term.values)
+    actual = [value for (value,) in run(f"SELECT {text} FROM t ORDER BY id")]
+    assert actual == (expected if term.numeric else list(map(float, expected)))
+    assert {type(each) for each in actual} == {Decimal if term.numeric else float}
 
     run("DELETE FROM results")
     run(f"INSERT INTO results SELECT id, {text}, {text} FROM t")
-    assert run("SELECT n, r FROM results ORDER BY id") == [(each, float(each)) for each in wanted]
-    assert sorted(run(f"UPDATE t SET result = {text} RETURNING id, result")) == list(zip(IDS, wanted, strict=True))
+    assert run("SELECT n, r FROM results ORDER BY id") == [(each, float(each)) for each in expected]
+    assert sorted(run(f"UPDATE t SET result = {text} RETURNING id, result")) == list(zip(IDS, expected, strict=True))
 
     pairs = [(one, other) for one in IDS for other in IDS]
-    for sign, holds in (("=", operator.eq), ("<", operator.lt)):
-        matches = [(one, other) for one, other in pairs if holds(wanted[one - 1], wanted[other - 1])]
+    for sign, compare in (("=", operator.eq), ("<", operator.lt)):
+        matches = [(one, other) for one, other in pairs if compare(expected[one - 1], expected[other - 1])]
         assert run(f"SELECT x.id, t.id FROM t, results x WHERE x.n {sign} {text} ORDER BY 1, 2") == matches
     for condition in (
         f"result IN ({text}, 1e99)",
@@ -112,14 +112,14 @@ def check_term(run, term: Term) -> None:
     assert run(f"SELECT {text} FROM t EXCEPT SELECT n FROM results") == []
 
 
-def test_random_expressions_match_decimal(run, many):
+def test_random_expressions_match_decimal(run, example_settings):
     run("CREATE TABLE t (id INTEGER PRIMARY KEY, cents INTEGER, price NUMERIC(20, 2), result NUMERIC)")
     run("CREATE TABLE results (id INTEGER PRIMARY KEY, n NUMERIC, r REAL)")
     run("CREATE INDEX by_n ON results (n)")
     run("CREATE INDEX by_r ON results (r)")
     run.execute_many("INSERT INTO t VALUES (?, ?, ?, NULL)", zip(IDS, CENTS, PRICES, strict=True))
 
-    @many(EXAMPLES)
+    @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))
     def check(rng: Random) -> None:
         term = random_term(rng, rng.randint(1, 3))
@@ -145,6 +145,6 @@ def test_tpch_q6_matches_decimal(run, indexed, discount, parameters):
         "SELECT sum(price * discount) FROM lineitem"
         f" WHERE discount BETWEEN {discount} - 0.01 AND {discount} + 0.01 AND quantity < 24"
     )
-    wanted = sum(price * part for _, price, part, quantity in rows if 5 <= part * 100 <= 7 and quantity < 24)
-    assert run(query, parameters) == [(wanted,)]
+    expected = sum(price * rate for _, price, rate, quantity in rows if 5 <= rate * 100 <= 7 and quantity < 24)
+    assert run(query, parameters) == [(expected,)]
     assert ("by index by_discount" in str(run(f"EXPLAIN {query}", parameters))) is indexed

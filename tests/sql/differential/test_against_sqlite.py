@@ -1,7 +1,7 @@
-"""The same random statements on the same random tables, here and in Python's sqlite3: the same rows, given and kept.
+"""Differential tests that run random statements in Argosy and in SQLite, and compare the results and stored rows.
 
-`pytest tests/sql/differential/test_against_sqlite.py --examples 10000` looks at many more, and at other ones each time. A failure
-prints all that was done since the tables were made.
+`pytest tests/sql/differential/test_against_sqlite.py --examples 10000` runs many more examples, and different ones each
+time. A failure prints every statement since the tables were created.
 """
 
 import sqlite3
@@ -30,14 +30,14 @@ from tests.sql.differential.write_generator import Table, WriteGenerator
 from tests.sql.support.sync_session import SyncSession
 
 EXAMPLES = 50
-Given = dict[str, Any] | tuple[Any, ...]
-# What a statement broke, for which sqlite3 has one error.
-BROKEN = ("21000", "23502", "23505", "23514")
-TOO_LARGE = ("54000", "54001")  # our limits
+Parameters = dict[str, Any] | tuple[Any, ...]
+# SQLSTATEs of constraint violations, all of which SQLite reports as IntegrityError.
+CONSTRAINT_STATES = ("21000", "23502", "23505", "23514")
+LIMIT_STATES = ("54000", "54001")  # Argosy's limits on size and complexity.
 
 
-def cell(value: Any) -> Any:
-    """A value as both have it."""
+def normalize_value(value: Any) -> Any:
+    """Normalize a value so that it can be compared between the two databases."""
     if isinstance(value, date):
         return str(value)
     if isinstance(value, float | Decimal):
@@ -46,195 +46,201 @@ def cell(value: Any) -> Any:
     return int(value) if isinstance(value, bool) else value
 
 
-def cells(found: Any, ordered: bool) -> Any:
-    """Rows as both have them, or their number."""
-    if isinstance(found, int):
-        return found
-    rows = [tuple(map(cell, row)) for row in found]
+def normalize_result(actual: Any, ordered: bool) -> Any:
+    """Normalize result rows, or pass a row count through."""
+    if isinstance(actual, int):
+        return actual
+    rows = [tuple(map(normalize_value, row)) for row in actual]
     return rows if ordered else sorted(rows, key=repr)
 
 
-class Both:
-    """Two databases with the same tables. `said`: all that was done in them."""
+class DatabasePair:
+    """An Argosy session and a SQLite database with the same tables. `history` lists the statements that were run."""
 
     def __init__(self, run: SyncSession) -> None:
         self.run = run
-        self.lite = sqlite3.connect(":memory:", isolation_level=None)
-        self.lite.execute("PRAGMA case_sensitive_like = ON")
-        self.said: list[str] = []
+        self.sqlite = sqlite3.connect(":memory:", isolation_level=None)
+        self.sqlite.execute("PRAGMA case_sensitive_like = ON")
+        self.history: list[str] = []
         if run.session.transaction is not None:
             run("ROLLBACK")
         for (name,) in run("SHOW TABLES"):
             run(f"DROP TABLE {quote_name(name)}")
 
     def close(self) -> None:
-        """Python 3.13 warns of a connection that nobody closes."""
-        self.lite.close()
+        """Close the SQLite connection, because Python 3.13 warns about an unclosed one."""
+        self.sqlite.close()
 
-    def plainly(self, text: str, own: str = "") -> None:
-        """What has no rows and succeeds, or fails in both; `own` is behind it in sqlite3."""
-        self.said.append(text)
+    def execute(self, text: str, sqlite_suffix: str = "") -> None:
+        """Run a statement without a result, which must succeed in both databases or fail in both.
+
+        `sqlite_suffix` is appended for SQLite only.
+        """
+        self.history.append(text)
         try:
-            self.lite.execute(text + own)
-            wrong = ""
+            self.sqlite.execute(text + sqlite_suffix)
+            sqlite_error = ""
         except sqlite3.IntegrityError as error:
-            wrong = str(error)
-        agree(self._ours(text, ())[1], wrong)
+            sqlite_error = str(error)
+        assert_same_outcome(self._run_in_argosy(text, ())[1], sqlite_error)
 
-    def query(self, text: str, given: Given, ordered: bool) -> None:
-        """The same rows."""
-        self.said.append(f"{text}  -- {given}")
-        found, state = self._ours(text, given)
-        if state not in TOO_LARGE:
-            agree(state, "")
-            same(found, self.lite.execute(text, plainly(given)).fetchall(), ordered)
+    def query(self, text: str, parameters: Parameters, ordered: bool) -> None:
+        """Check that a query returns the same rows in both databases."""
+        self.history.append(f"{text}  -- {parameters}")
+        actual, state = self._run_in_argosy(text, parameters)
+        if state not in LIMIT_STATES:
+            assert_same_outcome(state, "")
+            assert_same_result(actual, self.sqlite.execute(text, to_sqlite_parameters(parameters)).fetchall(), ordered)
 
-    def dml_statement(self, table: Table, text: str, given: Given) -> None:
-        """A statement that writes gives the same rows, or their number."""
-        self.said.append(f"{text}  -- {given}")
-        found, state = self._ours(text, given)
-        self.lite.execute("SAVEPOINT before")
+    def dml_statement(self, table: Table, text: str, parameters: Parameters) -> None:
+        """Check that a write returns the same rows, or the same row count, in both databases."""
+        self.history.append(f"{text}  -- {parameters}")
+        actual, state = self._run_in_argosy(text, parameters)
+        self.sqlite.execute("SAVEPOINT before")
         try:
-            cursor = self.lite.execute(text, plainly(given))
-            wanted: Any = cursor.fetchall()
-            wanted, wrong = wanted if "RETURNING" in text else cursor.rowcount, ""
+            cursor = self.sqlite.execute(text, to_sqlite_parameters(parameters))
+            expected: Any = cursor.fetchall()
+            expected, sqlite_error = expected if "RETURNING" in text else cursor.rowcount, ""
         except sqlite3.IntegrityError as error:
-            wanted, wrong = None, str(error)
-        if state == "21000" and not wrong and "DO UPDATE" in text:
-            self.lite.execute("ROLLBACK TO before")  # there a row may be updated twice
-        elif not state and wrong.startswith("UNIQUE") and "UPDATE" in text:
-            self._fill(table)  # there it is unique after each row, here after the statement
+            expected, sqlite_error = None, str(error)
+        if state == "21000" and not sqlite_error and "DO UPDATE" in text:
+            self.sqlite.execute("ROLLBACK TO before")  # SQLite lets an upsert update the same row twice.
+        elif not state and sqlite_error.startswith("UNIQUE") and "UPDATE" in text:
+            self._copy_to_sqlite(table)  # SQLite checks uniqueness after each row, and Argosy after the statement.
         else:
-            agree(state, wrong)
-            if not wrong:
-                same(found, wanted, text.startswith("INSERT"))
-        self.lite.execute("RELEASE before")
+            assert_same_outcome(state, sqlite_error)
+            if not sqlite_error:
+                assert_same_result(actual, expected, text.startswith("INSERT"))
+        self.sqlite.execute("RELEASE before")
 
-    def change_many(self, table: Table, text: str, rows: list[tuple[Any, ...]]) -> None:
-        """A statement for many rows of parameters: all or nothing."""
-        self.said.append(f"{text}  -- many: {rows}")
+    def bulk_statement(self, table: Table, text: str, rows: list[tuple[Any, ...]]) -> None:
+        """Check that executemany has the same outcome in both databases. It is made atomic in SQLite by a savepoint."""
+        self.history.append(f"{text}  -- many: {rows}")
         try:
-            found, state = self.run.execute_many(text, rows), ""
+            actual, state = self.run.execute_many(text, rows), ""
         except SqlError as error:
-            found, state = None, error.state
-        self.lite.execute("SAVEPOINT before")
+            actual, state = None, error.state
+        self.sqlite.execute("SAVEPOINT before")
         try:
-            wanted, wrong = self.lite.executemany(text, [tuple(map(to_sqlite, row)) for row in rows]).rowcount, ""
+            expected, sqlite_error = (
+                self.sqlite.executemany(text, [tuple(map(to_sqlite, row)) for row in rows]).rowcount,
+                "",
+            )
         except sqlite3.IntegrityError as error:
-            wanted, wrong = None, str(error)
-            self.lite.execute("ROLLBACK TO before")
-        self.lite.execute("RELEASE before")
-        agree(state, wrong)
-        assert found == wanted, f"{found} rows, in sqlite3 {wanted}"
+            expected, sqlite_error = None, str(error)
+            self.sqlite.execute("ROLLBACK TO before")
+        self.sqlite.execute("RELEASE before")
+        assert_same_outcome(state, sqlite_error)
+        assert actual == expected, f"Argosy: {actual} rows, SQLite: {expected} rows"
 
-    def turn(self, chance: Random) -> None:
-        """Begin a transaction, or end the one that is open."""
-        word = "BEGIN" if self.run.session.transaction is None else chance.choice(("COMMIT", "ROLLBACK"))
-        self.said.append(word)
-        self.run(word)
-        self.lite.execute(word)
+    def toggle_transaction(self, rng: Random) -> None:
+        """Begin a transaction, or commit or roll back the open one."""
+        statement = "BEGIN" if self.run.session.transaction is None else rng.choice(("COMMIT", "ROLLBACK"))
+        self.history.append(statement)
+        self.run(statement)
+        self.sqlite.execute(statement)
 
-    def compare(self, table: Table) -> None:
-        """The whole table."""
+    def compare_table(self, table: Table) -> None:
+        """Check that a table has the same rows in both databases."""
         text = f"SELECT * FROM {quote_name(table.name)}"
-        same(self.run(text), self.lite.execute(text).fetchall(), False)
+        assert_same_result(self.run(text), self.sqlite.execute(text).fetchall(), False)
 
-    def _ours(self, text: str, given: Given) -> tuple[Any, str]:
-        """What is given here, and the error's state."""
+    def _run_in_argosy(self, text: str, parameters: Parameters) -> tuple[Any, str]:
+        """Run a statement in Argosy. Returns its result and its SQLSTATE, which is empty on success."""
         try:
-            return self.run(text, given), ""
+            return self.run(text, parameters), ""
         except SqlError as error:
-            if error.state not in BROKEN + TOO_LARGE:
+            if error.state not in CONSTRAINT_STATES + LIMIT_STATES:
                 raise
             return None, error.state
 
-    def _fill(self, table: Table) -> None:
+    def _copy_to_sqlite(self, table: Table) -> None:
         rows = [tuple(map(to_sqlite, row)) for row in self.run(f"SELECT * FROM {quote_name(table.name)}")]
-        self.lite.execute(f"DELETE FROM {quote_name(table.name)}")
-        self.lite.executemany(
+        self.sqlite.execute(f"DELETE FROM {quote_name(table.name)}")
+        self.sqlite.executemany(
             f"INSERT INTO {quote_name(table.name)} VALUES ({', '.join('?' * len(table.columns))})", rows
         )
 
 
-def plainly(given: Given) -> Given:
-    """Parameters as sqlite3 takes them."""
-    if isinstance(given, tuple):
-        return tuple(map(to_sqlite, given))
-    return {name: to_sqlite(value) for name, value in given.items()}
+def to_sqlite_parameters(parameters: Parameters) -> Parameters:
+    """Convert parameters to their SQLite representation."""
+    if isinstance(parameters, tuple):
+        return tuple(map(to_sqlite, parameters))
+    return {name: to_sqlite(value) for name, value in parameters.items()}
 
 
-def agree(state: str, wrong: str) -> None:
-    assert bool(state) is bool(wrong), f"{state or 'no error'}, in sqlite3 {wrong or 'no error'}"
+def assert_same_outcome(state: str, sqlite_error: str) -> None:
+    assert bool(state) is bool(sqlite_error), f"Argosy: {state or 'no error'}, SQLite: {sqlite_error or 'no error'}"
 
 
-def same(found: Any, wanted: Any, ordered: bool) -> None:
-    found, wanted = cells(found, ordered), cells(wanted, ordered)
-    assert found == wanted, f"{found}, in sqlite3 {wanted}"
+def assert_same_result(actual: Any, expected: Any, ordered: bool) -> None:
+    actual, expected = normalize_result(actual, ordered), normalize_result(expected, ordered)
+    assert actual == expected, f"Argosy: {actual}, SQLite: {expected}"
 
 
-def play(run: SyncSession, chance: Random) -> None:
-    """Some tables, and what is done with them."""
-    both, made = Both(run), WriteGenerator(chance)
-    kinds = chance.sample(KINDS, 3)
-    tables = tuple(made.table(name, kinds) for name in ("t", "u", "a table")[: chance.randint(1, 3)])
+def run_random_workload(run: SyncSession, rng: Random) -> None:
+    """Create random tables and run random statements on them in both databases."""
+    pair, generator = DatabasePair(run), WriteGenerator(rng)
+    kinds = rng.sample(KINDS, 3)
+    tables = tuple(generator.table(name, kinds) for name in ("t", "u", "a table")[: rng.randint(1, 3)])
     try:
         for table in tables:
-            both.plainly(table.ddl, own=" WITHOUT ROWID")
-        for place in made.repeat(0, 2):
-            both.plainly(made.index(chance.choice(tables), f"i{place}"))
+            pair.execute(table.ddl, sqlite_suffix=" WITHOUT ROWID")
+        for number in generator.repeat(0, 2):
+            pair.execute(generator.index(rng.choice(tables), f"i{number}"))
         for table in tables:
-            for _ in made.repeat(0, 10):
-                both.dml_statement(table, *made.insert_row(table))
-        for place in made.repeat(0, 2):
-            both.plainly(made.index(chance.choice(tables), f"j{place}"))
-        for _ in made.repeat(1, 16):
-            step(both, WriteGenerator(chance, {}, tables), chance.choice(tables))
+            for _ in generator.repeat(0, 10):
+                pair.dml_statement(table, *generator.insert_row(table))
+        for number in generator.repeat(0, 2):
+            pair.execute(generator.index(rng.choice(tables), f"j{number}"))
+        for _ in generator.repeat(1, 16):
+            step(pair, WriteGenerator(rng, {}, tables), rng.choice(tables))
         if run.session.transaction is not None:
-            both.turn(chance)
+            pair.toggle_transaction(rng)
         for table in tables:
-            both.compare(table)
+            pair.compare_table(table)
             run.verify_indexes(table.name)
     except Exception as error:
-        error.add_note(";\n".join(both.said))
+        error.add_note(";\n".join(pair.history))
         raise
     finally:
-        both.close()
+        pair.close()
 
 
-def step(both: Both, made: WriteGenerator, table: Table) -> None:
-    """A statement, or where a transaction begins or ends."""
-    if made.one_in(8):
-        both.turn(made.rng)
-    elif made.one_in(8):
-        both.change_many(table, *made.bulk_statement(table))
-        both.compare(table)
-    elif made.one_in(3):
-        both.dml_statement(table, *made.bind_parameters(made.dml_statement(table)))
-        both.compare(table)
+def step(pair: DatabasePair, generator: WriteGenerator, table: Table) -> None:
+    """Run one random statement, or begin or end a transaction."""
+    if generator.one_in(8):
+        pair.toggle_transaction(generator.rng)
+    elif generator.one_in(8):
+        pair.bulk_statement(table, *generator.bulk_statement(table))
+        pair.compare_table(table)
+    elif generator.one_in(3):
+        pair.dml_statement(table, *generator.bind_parameters(generator.dml_statement(table)))
+        pair.compare_table(table)
     else:
-        text, ordered = made.statement()
-        both.query(*made.bind_parameters(text), ordered)
+        text, ordered = generator.statement()
+        pair.query(*generator.bind_parameters(text), ordered)
 
 
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
-def test_random_statements_do_the_same(run, batch_size, many):
-    @many(EXAMPLES)
+def test_random_statements_match_sqlite(run, batch_size, example_settings):
+    @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))
-    def check(chance: Random) -> None:
-        play(run, chance)
+    def check(rng: Random) -> None:
+        run_random_workload(run, rng)
 
     check()
 
 
 @pytest.mark.parametrize("kind", SUFFIX_TEMPLATES)
-def test_without_brackets_the_same_binds_more_tightly(run, many, kind):
-    @many(EXAMPLES)
+def test_operator_precedence_matches_sqlite(run, example_settings, kind):
+    @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))
-    def check(chance: Random) -> None:
-        text = f"SELECT {ExpressionGenerator(chance, None).fill_template(Scope({}), kind, CHAIN, 1)}"
+    def check(rng: Random) -> None:
+        text = f"SELECT {ExpressionGenerator(rng, None).fill_template(Scope({}), kind, CHAIN, 1)}"
         note(text)
-        with closing(Both(run)) as both:
-            both.query(text, (), True)
+        with closing(DatabasePair(run)) as pair:
+            pair.query(text, (), True)
 
     check()
 
@@ -255,7 +261,10 @@ STATEFUL_QUERIES = (
     "SELECT t.k, u.k FROM t JOIN u ON t.b = u.a WHERE t.k > 3",
     "SELECT t.k, u.k FROM t JOIN u ON t.b = u.a WHERE t.s = 'x'",
     "SELECT u.k, t.k FROM u JOIN t ON u.a = t.b WHERE t.s = 'x' AND t.b < 2",
-    *(f"SELECT a, b FROM t {way} SELECT a, b FROM u" for way in ("UNION", "UNION ALL", "INTERSECT", "EXCEPT")),
+    *(
+        f"SELECT a, b FROM t {operator} SELECT a, b FROM u"
+        for operator in ("UNION", "UNION ALL", "INTERSECT", "EXCEPT")
+    ),
     "SELECT k FROM t WHERE b IN (SELECT k FROM u WHERE s = 'x')",
     "SELECT k FROM t WHERE k IN (SELECT b + k FROM u)",
     "SELECT k, b + 3 NOT IN (SELECT a FROM u) FROM t",
@@ -272,20 +281,22 @@ STATEFUL_QUERIES = (
 @pytest.mark.parametrize("batch_size", [1, 2, 3, 7], indirect=True)
 def test_operators_keep_their_state_across_batches(run, batch_size):
     rng = Random(batch_size)
-    with closing(Both(run)) as both:
+    with closing(DatabasePair(run)) as pair:
         for name in ("t", "u"):
-            both.plainly(f"CREATE TABLE {name} (k INTEGER PRIMARY KEY, a INTEGER, b INTEGER, s TEXT)")
+            pair.execute(f"CREATE TABLE {name} (k INTEGER PRIMARY KEY, a INTEGER, b INTEGER, s TEXT)")
             rows = (
                 f"({key}, {rng.choice(('NULL', 1, 2, 3))}, {rng.randrange(8)}, '{rng.choice('xyz')}')"
                 for key in range(30)
             )
-            both.plainly(f"INSERT INTO {name} VALUES {', '.join(rows)}")
-        both.plainly("CREATE INDEX by_a ON u (a)")
+            pair.execute(f"INSERT INTO {name} VALUES {', '.join(rows)}")
+        pair.execute("CREATE INDEX by_a ON u (a)")
         assert max(run.batch_sizes("SELECT * FROM t")) == batch_size
         for text in STATEFUL_QUERIES:
             ordered = "ORDER BY" in text
-            assert cells(run(text), ordered) == cells(both.lite.execute(text).fetchall(), ordered), text
+            assert normalize_result(run(text), ordered) == normalize_result(
+                pair.sqlite.execute(text).fetchall(), ordered
+            ), text
         # SQLite has no INTERSECT ALL or EXCEPT ALL.
-        left, right = (Counter(both.lite.execute(f"SELECT b FROM {name}")) for name in ("t", "u"))
+        left, right = (Counter(pair.sqlite.execute(f"SELECT b FROM {name}")) for name in ("t", "u"))
         assert Counter(run("SELECT b FROM t INTERSECT ALL SELECT b FROM u")) == left & right
         assert Counter(run("SELECT b FROM t EXCEPT ALL SELECT b FROM u")) == left - right

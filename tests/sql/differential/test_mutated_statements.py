@@ -1,4 +1,4 @@
-"""Statements with some words lost, exchanged or added: each is carried out or refused by an SqlError, and soon."""
+"""A fuzz test that deletes, replaces and inserts tokens. Each statement must promptly succeed or raise SqlError."""
 
 import re
 
@@ -10,33 +10,33 @@ from tests.sql.differential.expression_generator import KINDS
 from tests.sql.differential.write_generator import WriteGenerator
 
 EXAMPLES = 200
-WORD = re.compile(r"x?'(?:[^']|'')*'|\"[^\"]*\"|:p\d+|\d+\.\d+|\w+|[<>=!|]+|\S")
-MORE = WORD.findall(
+TOKEN = re.compile(r"x?'(?:[^']|'')*'|\"[^\"]*\"|:p\d+|\d+\.\d+|\w+|[<>=!|]+|\S")
+EXTRA_TOKENS = TOKEN.findall(
     "SELECT * ( ) , NULL 1 1.5 '' x'' a t - / || AS DISTINCT NOT AND IN count min CASE WHEN END IS LIKE BETWEEN EXISTS "
     "UNION VALUES WITH JOIN LEFT ON USING FILTER WHERE GROUP ORDER BY HAVING LIMIT excluded.a CAST INTEGER TEXT DATE "
     "99999999999999999999 1e999 SET DEFAULT PRIMARY KEY CHECK UNIQUE CREATE TABLE INDEX"
 )
 
 
-def test_wrong_words_are_refused(run, many):
-    @many(EXAMPLES)
+def test_mutated_statements_succeed_or_raise_sql_error(run, example_settings):
+    @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))
-    def check(chance):
-        made = WriteGenerator(chance)
-        table = made.table("t", chance.sample(KINDS, 3))
-        some = WriteGenerator(chance, {}, (table,))
-        words = WORD.findall(
-            chance.choice([lambda: table.ddl, lambda: some.dml_statement(table), lambda: some.statement()[0]])()
+    def check(rng):
+        table_generator = WriteGenerator(rng)
+        table = table_generator.table("t", rng.sample(KINDS, 3))
+        generator = WriteGenerator(rng, {}, (table,))
+        tokens = TOKEN.findall(
+            rng.choice([lambda: table.ddl, lambda: generator.dml_statement(table), lambda: generator.statement()[0]])()
         )
-        for _ in some.repeat(1, 3):
-            place = chance.randrange(len(words))
-            words[place : place + chance.randrange(2)] = chance.sample((*words, *MORE), chance.randrange(2))
-        text = " ".join(words)
+        for _ in generator.repeat(1, 3):
+            position = rng.randrange(len(tokens))
+            tokens[position : position + rng.randrange(2)] = rng.sample((*tokens, *EXTRA_TOKENS), rng.randrange(2))
+        text = " ".join(tokens)
         run("DROP TABLE IF EXISTS t")
         run(table.ddl)
         try:
-            run(text, {name: some.params.get(name) for name in re.findall(r":(p\d+)", text)})
+            run(text, {name: generator.params.get(name) for name in re.findall(r":(p\d+)", text)})
         except SqlError as error:
-            assert error.state[:2] != "40", "nobody else is at work"
+            assert error.state[:2] != "40", "a transaction must not abort when there is no other session"
 
     check()

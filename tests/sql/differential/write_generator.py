@@ -1,7 +1,7 @@
-"""Random tables with keys, constraints and defaults, their indexes, and statements that change their rows.
+"""A generator of random tables with keys, constraints and defaults, of their indexes, and of writes to them.
 
-Where sqlite3 does something else on purpose, it is not asked: SET takes no subquery of the table that it changes, as
-there it may see rows that are changed already; texts in keys stay short, as our keys have a limit.
+Two intended differences from SQLite are avoided. SET has no subquery on the table being updated, because SQLite may
+show it rows that are already changed. Text in keys stays short, because Argosy limits the size of a key.
 """
 
 from dataclasses import dataclass
@@ -25,20 +25,20 @@ BOUNDING_TEMPLATES = {"int": "({} % 50)", "text": "substr({}, 1, 6)"}
 
 @dataclass(frozen=True)
 class Table(Relation):
-    """A table; `unique`: its keys, the primary one first. `made`: the statement that makes it."""
+    """A generated table. `unique` lists its unique keys, the primary key first. `ddl` is its CREATE TABLE statement."""
 
     unique: tuple[tuple[str, ...], ...] = ()
     ddl: str = ""
 
 
 class WriteGenerator(QueryGenerator):
-    """Makes what changes tables and their rows."""
+    """A generator of DDL and DML statements."""
 
-    # -- tables --------------------------------------------------------------------------------------------------------
+    # -- Tables ------------------------------------------------------------------------------------------------------
 
     def table(self, name: str, kinds: list[str]) -> Table:
-        """A table that is to be made, with columns of these kinds."""
-        rng, fixed = self.rng, ExpressionGenerator(self.rng, None)
+        """Return a random table definition with columns of these kinds."""
+        rng, no_params = self.rng, ExpressionGenerator(self.rng, None)
         names = rng.sample(NAMES, rng.randint(1, 5))
         columns = {each: rng.choice(kinds) for each in names}
         scope = Scope({quote_name(each): kind for each, kind in columns.items()})
@@ -47,9 +47,9 @@ class WriteGenerator(QueryGenerator):
         for each, kind in columns.items():
             text = f"{quote_name(each)} {rng.choice(TYPES[kind])}"
             text += " NOT NULL" if self.one_in(5) else ""
-            text += f" DEFAULT {_constant(fixed, kind)}" if self.one_in(4) else ""
+            text += f" DEFAULT {_constant(no_params, kind)}" if self.one_in(4) else ""
             text += (
-                f" CHECK ({fixed.expression(scope, 'bool', 1)} OR {quote_name(each)} IS NOT NULL)"
+                f" CHECK ({no_params.expression(scope, 'bool', 1)} OR {quote_name(each)} IS NOT NULL)"
                 if self.one_in(9)
                 else ""
             )
@@ -62,21 +62,21 @@ class WriteGenerator(QueryGenerator):
             unique.append(tuple(rng.sample(names, rng.randint(1, len(names)))))
             parts.append(f"UNIQUE ({_name_list(unique[-1])})")
         if self.one_in(6):
-            parts.append(
-                f"CONSTRAINT c CHECK ({fixed.expression(scope, 'bool', 2)} OR {fixed.expression(scope, 'bool', 1)})"
-            )
-        made = f"CREATE TABLE {quote_name(name)} ({', '.join(parts)})"
-        return Table(name, columns, unique[0], tuple(unique), made)
+            left, right = no_params.expression(scope, "bool", 2), no_params.expression(scope, "bool", 1)
+            parts.append(f"CONSTRAINT c CHECK ({left} OR {right})")
+        ddl = f"CREATE TABLE {quote_name(name)} ({', '.join(parts)})"
+        return Table(name, columns, unique[0], tuple(unique), ddl)
 
     def index(self, table: Table, name: str) -> str:
-        """An index on some columns."""
+        """Return a CREATE INDEX on random columns of `table`."""
         names = self.rng.sample(list(table.columns), min(len(table.columns), self.rng.randint(1, 3)))
-        return f"CREATE {'UNIQUE ' if self.one_in(6) else ''}INDEX {name} ON {quote_name(table.name)} ({_name_list(names)})"
+        unique = "UNIQUE " if self.one_in(6) else ""
+        return f"CREATE {unique}INDEX {name} ON {quote_name(table.name)} ({_name_list(names)})"
 
-    # -- rows ----------------------------------------------------------------------------------------------------------
+    # -- Rows --------------------------------------------------------------------------------------------------------
 
     def insert_row(self, table: Table) -> tuple[str, tuple[Any, ...]]:
-        """The statement that adds a row, and its values."""
+        """Return a single-row INSERT and its parameters."""
         row = tuple(
             None if self.one_in(40 if name in table.key else 6) else self.random_value(kind)
             for name, kind in table.columns.items()
@@ -84,7 +84,7 @@ class WriteGenerator(QueryGenerator):
         return f"INSERT INTO {quote_name(table.name)} VALUES ({', '.join('?' * len(row))})", row
 
     def bulk_statement(self, table: Table) -> tuple[str, list[tuple[Any, ...]]]:
-        """A statement for many rows, which add some that may be in conflict, more than once, or remove some."""
+        """Return an INSERT or DELETE for executemany, and its parameter rows. Inserted rows may conflict repeatedly."""
         if self.one_in(4):
             name, kind = self.rng.choice(list(table.columns.items()))
             values = [(self.random_value(kind),) for _ in self.repeat(1, 4)]
@@ -94,14 +94,14 @@ class WriteGenerator(QueryGenerator):
         return rows[0][0] + conflict, [row for _, row in rows]
 
     def dml_statement(self, table: Table) -> str:
-        """A statement that writes; it gives rows or not."""
+        """Return an INSERT, UPDATE or DELETE, sometimes with RETURNING."""
         columns = {quote_name(name): kind for name, kind in table.columns.items()}
-        form = self.rng.choice((self._insert, self._insert, self._update, self._delete))
-        text = form(table, Scope(columns, columns))
+        generate = self.rng.choice((self._insert, self._insert, self._update, self._delete))
+        text = generate(table, Scope(columns, columns))
         if not self.one_in(3):
             return text
-        own = Scope(columns)
-        return f"{text} RETURNING {'*' if self.one_in(3) else self.outputs(own, self.kinds(), None)}"
+        returning_scope = Scope(columns)
+        return f"{text} RETURNING {'*' if self.one_in(3) else self.outputs(returning_scope, self.kinds(), None)}"
 
     def _insert(self, table: Table, scope: Scope) -> str:
         names = self.rng.sample(list(table.columns), len(table.columns))
@@ -137,21 +137,21 @@ class WriteGenerator(QueryGenerator):
 
     def _update(self, table: Table, scope: Scope) -> str:
         others = tuple(each for each in self.tables if each.name != table.name)
-        setting = WriteGenerator(self.rng, self.params, others)._assignments(
+        assignments = WriteGenerator(self.rng, self.params, others)._assignments(
             table, scope if others else Scope(scope.columns)
         )
-        return f"UPDATE {quote_name(table.name)} SET {setting}{self.where(scope)}"
+        return f"UPDATE {quote_name(table.name)} SET {assignments}{self.where(scope)}"
 
     def _assignments(self, table: Table, scope: Scope) -> str:
-        plain = [name for name in table.columns if name not in table.key or self.one_in(4)] or list(table.columns)
-        names = self.rng.sample(plain, min(len(plain), self.rng.randint(1, 2)))
+        candidates = [name for name in table.columns if name not in table.key or self.one_in(4)] or list(table.columns)
+        names = self.rng.sample(candidates, min(len(candidates), self.rng.randint(1, 2)))
         return ", ".join(f"{quote_name(name)} = {self.column_value(scope, table.columns[name])}" for name in names)
 
     def _delete(self, table: Table, scope: Scope) -> str:
         return f"DELETE FROM {quote_name(table.name)}{self.where(scope)}"
 
     def column_value(self, scope: Scope, kind: str) -> str:
-        """A value that fits a column, however often it is changed."""
+        """Return an expression for a column value that stays bounded after any number of updates."""
         return BOUNDING_TEMPLATES.get(kind, "{}").format(self.expression(scope, kind, 1))
 
 
@@ -159,6 +159,6 @@ def _name_list(names: Any) -> str:
     return ", ".join(map(quote_name, names))
 
 
-def _constant(terms: ExpressionGenerator, kind: str) -> str:
-    text = to_literal(terms.random_value(kind))
+def _constant(generator: ExpressionGenerator, kind: str) -> str:
+    text = to_literal(generator.random_value(kind))
     return f"({text})" if kind in ("date", "time") else text

@@ -1,4 +1,4 @@
-"""Indexes: their entries follow every write, and what is UNIQUE is there once, as it is after the statement."""
+"""Tests that every write maintains the indexes, and that uniqueness is checked at the end of the statement."""
 
 from decimal import Decimal
 
@@ -17,7 +17,7 @@ def table(run):
     return run
 
 
-def test_every_write_keeps_every_index(table):
+def test_every_write_maintains_every_index(table):
     table("UPDATE t SET a = a + 1, n = n * 2 WHERE b = 'x'")
     table.verify_indexes("t")
     table("UPDATE t SET k = k + 10")
@@ -35,7 +35,7 @@ def test_every_write_keeps_every_index(table):
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "duplicate_key"),
     [
         ("INSERT INTO t VALUES (5, 10, 'z', 0)", "(a) = (10)"),
         ("INSERT INTO t VALUES (5, 50, 'x', 1.5)", "(b, n) = ('x', 1.5"),
@@ -50,16 +50,16 @@ def test_every_write_keeps_every_index(table):
         ("INSERT INTO t SELECT k + 10, a, b, 7 FROM t WHERE k = 1", "(a) = (10)"),
     ],
 )
-def test_a_second_row_with_the_same_values_is_refused(table, text, told):
+def test_duplicate_key_is_rejected(table, text, duplicate_key):
     before = table("SELECT * FROM t")
     error = expect_error(table, text)
     assert error.state == "23505"
-    assert told in error.message
+    assert duplicate_key in error.message
     assert table("SELECT * FROM t") == before
     table.verify_indexes("t")
 
 
-def test_values_may_be_exchanged_within_a_statement(table):
+def test_unique_values_can_be_swapped_in_one_statement(table):
     table("UPDATE t SET a = 30 - a WHERE k < 3")
     assert table("SELECT k, a FROM t WHERE k < 3") == [(1, 20), (2, 10)]
     table("UPDATE t SET a = a + 10 WHERE k < 3")
@@ -69,7 +69,7 @@ def test_values_may_be_exchanged_within_a_statement(table):
     table.verify_indexes("t")
 
 
-def test_a_value_that_went_may_come_in_one_transaction(table):
+def test_deleted_unique_value_can_be_reused_in_same_transaction(table):
     table("BEGIN")
     table("DELETE FROM t WHERE k = 1")
     table("INSERT INTO t VALUES (9, 10, 'x', 1.5)")
@@ -78,12 +78,12 @@ def test_a_value_that_went_may_come_in_one_transaction(table):
     table.verify_indexes("t")
 
 
-def test_nulls_are_different(table):
+def test_nulls_do_not_violate_a_unique_index(table):
     table("INSERT INTO t VALUES (5, NULL, NULL, 1.5), (6, NULL, NULL, 1.5), (7, NULL, 'x', NULL)")
     assert table.verify_indexes("t")["t_b_n_key"] == 7
 
 
-def test_of_two_that_insert_the_same_value_one_is_aborted(table):
+def test_concurrent_inserts_of_same_value_abort_one_transaction(table):
     other = table.new_session()
     for session, key in ((table, 5), (other, 6)):
         session("BEGIN")
@@ -91,26 +91,26 @@ def test_of_two_that_insert_the_same_value_one_is_aborted(table):
     table("COMMIT")
     aborted = expect_error(other, "COMMIT")
     assert aborted.state == "40001"
-    assert "a row was changed by somebody else" in str(aborted), "and not the key under which it is kept"
+    assert "a concurrent transaction changed a row" in str(aborted), "the error must not show the encoded key"
     assert expect_error(other, "INSERT INTO t (k, a) VALUES (6, 99)").state == "23505"
 
 
-def test_an_entry_follows_how_a_value_looks(table):
+def test_index_entry_follows_a_change_of_numeric_scale(table):
     table("UPDATE t SET n = ? WHERE k = 1", (Decimal("1.5000"),))
     table("UPDATE t SET n = ? WHERE k = 2", (Decimal("2.0"),))
     table.verify_indexes("t")
 
 
-def test_only_indexes_of_what_changes_are_written(table):
+def test_update_writes_only_indexes_on_changed_columns(table):
     table("BEGIN")
     table("UPDATE t SET n = 3 WHERE k = 2")
     written = len(table.session.transaction._writes)
     table("COMMIT")
-    assert written == 3  # the row; the entry of (b, n) as it was, and as it is
+    assert written == 3  # The row, and the old and new entries of the index on (b, n).
     table.verify_indexes("t")
 
 
-def test_indexes_come_and_go_with_their_names(table):
+def test_index_names_are_reserved_and_released(table):
     table("CREATE INDEX IF NOT EXISTS by_b ON t (a)")
     assert expect_error(table, "CREATE INDEX by_b ON t (a)").state == "42P07"
     assert expect_error(table, "CREATE TABLE u (k INTEGER PRIMARY KEY, CONSTRAINT by_b UNIQUE (k))").state == "42P07"
@@ -135,33 +135,33 @@ def test_indexes_come_and_go_with_their_names(table):
         "CREATE TABLE u (k INTEGER PRIMARY KEY, a TEXT UNIQUE)",
     ],
 )
-def test_at_the_limit_of_a_transaction_the_catalog_stays_as_it_was(table, monkeypatch, text):
+def test_ddl_over_the_write_limit_leaves_catalog_unchanged(table, monkeypatch, text):
     table("BEGIN")
     with monkeypatch.context() as patched:
-        for most in (1, 2, 3):
-            patched.setattr("argosy.txn.client.transaction.TRANSACTION_KEYS_MAX", most)
+        for limit in (1, 2, 3):
+            patched.setattr("argosy.txn.client.transaction.TRANSACTION_KEYS_MAX", limit)
             assert expect_error(table, text).state == "54000"
             assert not table.session.transaction.has_writes
     table("COMMIT")
     table(text)
 
 
-def test_what_a_dropped_index_held_is_removed(table):
+def test_drop_deletes_the_index_entries(table):
     database = table.engine.database
 
-    def left():
+    def stored_key_count():
         return len(table._run(database.scan(b"\x21")))
 
-    assert left() == 16
+    assert stored_key_count() == 16
     table("DROP INDEX t_a_key")
-    assert left() == 12
+    assert stored_key_count() == 12
     table("INSERT INTO t VALUES (5, 10, 'q', 1)")
     assert table.verify_indexes("t") == {"t_b_n_key": 5, "by_b": 5}
     table("DROP TABLE t")
-    assert left() == 0
+    assert stored_key_count() == 0
 
 
-def test_an_index_of_a_dropped_name_begins_anew(run):
+def test_dropped_index_name_can_be_reused(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER)")
     run("BEGIN")
     run("CREATE INDEX i ON t (a)")
@@ -173,7 +173,7 @@ def test_an_index_of_a_dropped_name_begins_anew(run):
     assert run.verify_indexes("t") == {"i": 1}
 
 
-def test_keys_and_indexes_have_limits(run):
+def test_index_key_size_and_index_count_are_limited(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a TEXT UNIQUE)")
     error = expect_error(run, "INSERT INTO t VALUES (1, ?)", ("x" * 500,))
     assert error.state == "54000"
@@ -183,7 +183,7 @@ def test_keys_and_indexes_have_limits(run):
     assert expect_error(run, "CREATE INDEX more ON t (a)").state == "54000"
 
 
-def test_long_names_make_names_that_can_be_written(run):
+def test_generated_index_names_fit_the_name_limit(run):
     name = "ä" * 31
     run(f"CREATE TABLE {name} (k INTEGER PRIMARY KEY, {name} TEXT UNIQUE, u TEXT UNIQUE)")
     for index in run.verify_indexes(name):

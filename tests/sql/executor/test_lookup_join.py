@@ -1,4 +1,4 @@
-"""In which way a join gets its right rows, where that turns out only when the left ones are there."""
+"""Tests of lookup joins, and of adaptive joins, which choose between lookups and hashing at run time."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from argosy.sql.executor import join, operators
 
 @pytest.fixture
 def tables(run):
-    """600 flights of 20 planes."""
+    """Create 600 flights of 20 planes."""
     run("CREATE TABLE planes (id INTEGER PRIMARY KEY, model TEXT)")
     run("CREATE TABLE flights (id INTEGER PRIMARY KEY, plane INTEGER, miles INTEGER)")
     run("CREATE INDEX by_plane ON flights (plane)")
@@ -17,11 +17,11 @@ def tables(run):
 
 
 @pytest.fixture
-def asked(monkeypatch):
-    """How many keys each lookup asked for."""
+def lookups(monkeypatch):
+    """Return a list that records the number of keys in each lookup."""
     counts = []
 
-    def counted(method):
+    def counting(method):
         def count(self, execution, keys):
             counts.append(len(keys))
             return method(self, execution, keys)
@@ -29,11 +29,11 @@ def asked(monkeypatch):
         return count
 
     for name in ("fetch", "scan"):
-        monkeypatch.setattr(join.KeyLookup, name, counted(getattr(join.KeyLookup, name)))
+        monkeypatch.setattr(join.KeyLookup, name, counting(getattr(join.KeyLookup, name)))
     return counts
 
 
-EITHER = {
+ADAPTIVE_JOINS = {
     "SELECT p.id, f.miles FROM planes p JOIN flights f ON f.plane = p.id WHERE p.model = 'model 3'": (
         "hash join on p.id = f.plane; if few on the left, right by index by_plane",
         [3],
@@ -50,34 +50,34 @@ EITHER = {
 }
 
 
-@pytest.mark.parametrize("text", EITHER)
-def test_few_left_rows_are_looked_up_and_many_are_not(tables, asked, monkeypatch, text):
-    line, counts = EITHER[text]
+@pytest.mark.parametrize("text", ADAPTIVE_JOINS)
+def test_adaptive_join_uses_lookups_only_for_few_left_rows(tables, lookups, monkeypatch, text):
+    line, counts = ADAPTIVE_JOINS[text]
     assert line in [each.strip() for each in tables.plan(text)]
-    found = tables(text)
-    assert found
-    assert asked == counts
+    rows = tables(text)
+    assert rows
+    assert lookups == counts
     monkeypatch.setattr(join, "LOOKUP_ROWS", 1)
-    assert sorted(tables(text), key=repr) == sorted(found, key=repr)
-    assert asked == counts
+    assert sorted(tables(text), key=repr) == sorted(rows, key=repr)
+    assert lookups == counts
 
 
-def test_a_table_of_which_all_is_wanted_is_not_fetched_through_an_index(tables, asked):
+def test_unfiltered_join_does_not_use_index_lookups(tables, lookups):
     text = "SELECT count(f.miles) FROM planes p JOIN flights f ON f.plane = p.id"
     assert "hash join on p.id = f.plane" in [each.strip() for each in tables.plan(text)]
     assert tables(text) == [(sum(0 < each % 21 < 20 for each in range(600)),)]
-    assert not asked
+    assert not lookups
 
 
-def test_a_key_is_looked_up_once_as_long_as_there_is_room(tables, asked, monkeypatch):
+def test_lookup_cache_avoids_repeated_lookups(tables, lookups, monkeypatch):
     text = "SELECT f.id, p.id FROM flights f JOIN planes p ON p.id = f.plane WHERE f.id >= 0"
-    wanted = [(each, each % 21) for each in range(600) if 0 < each % 21 < 20]
-    assert tables(text) == wanted
-    assert asked == [20, 0, 0]
-    asked.clear()
+    expected = [(each, each % 21) for each in range(600) if 0 < each % 21 < 20]
+    assert tables(text) == expected
+    assert lookups == [20, 0, 0]
+    lookups.clear()
     monkeypatch.setattr(join, "LOOKUP_CACHE_SIZE", 0)
-    assert tables(text) == wanted
-    assert asked == [20, 20, 20]
+    assert tables(text) == expected
+    assert lookups == [20, 20, 20]
 
 
 BY_MODEL = "SELECT f.miles, p.id FROM flights f JOIN planes p ON p.id = f.plane WHERE p.model = 'model 3'"
@@ -99,36 +99,36 @@ BY_MODEL = "SELECT f.miles, p.id FROM flights f JOIN planes p ON p.id = f.plane 
         ),
     ],
 )
-def test_few_right_rows_say_what_is_read_on_the_left(tables, asked, monkeypatch, text, line, keys):
+def test_few_right_rows_drive_lookups_on_the_left(tables, lookups, monkeypatch, text, line, keys):
     assert line in [each.strip() for each in tables.plan(text)]
     monkeypatch.setattr(join, "LOOKUP_ROWS", 20)
-    found = tables(text)
-    assert found
-    assert asked == [keys]
-    asked.clear()
+    rows = tables(text)
+    assert rows
+    assert lookups == [keys]
+    lookups.clear()
     monkeypatch.setattr(join, "LOOKUP_ROWS", 1)
-    assert sorted(tables(text)) == sorted(found)
-    assert not asked
+    assert sorted(tables(text)) == sorted(rows)
+    assert not lookups
 
 
-def test_few_right_keys_with_many_left_rows_are_not_looked_up(tables, asked, monkeypatch):
+def test_few_right_keys_with_many_left_rows_skip_lookups(tables, lookups, monkeypatch):
     monkeypatch.setattr(join, "LOOKUP_ROWS", 20)
-    found = tables(BY_MODEL)
-    asked.clear()
-    monkeypatch.setattr(join, "KEYS_MAX", len(found) - 1)
-    assert sorted(tables(BY_MODEL)) == sorted(found)
-    assert not asked
+    rows = tables(BY_MODEL)
+    lookups.clear()
+    monkeypatch.setattr(join, "KEYS_MAX", len(rows) - 1)
+    assert sorted(tables(BY_MODEL)) == sorted(rows)
+    assert not lookups
 
 
-def test_left_rows_are_not_held_wherever_they_are_read(tables, asked, monkeypatch):
+def test_looked_up_left_rows_are_not_held_in_memory(tables, lookups, monkeypatch):
     monkeypatch.setattr(join, "LOOKUP_ROWS", 20)
-    found = tables(BY_MODEL)
-    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 10 * operators.estimate_row_bytes(found[0]))
-    assert tables(BY_MODEL) == found
-    assert asked == [3, 3]
+    rows = tables(BY_MODEL)
+    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 10 * operators.estimate_row_bytes(rows[0]))
+    assert tables(BY_MODEL) == rows
+    assert lookups == [3, 3]
 
 
-def test_left_rows_of_few_keys_come_in_several_messages(run, asked, monkeypatch):
+def test_large_left_lookup_spans_several_replies(run, lookups, monkeypatch):
     run("CREATE TABLE files (id INTEGER PRIMARY KEY, name TEXT)")
     run("CREATE TABLE pieces (file INTEGER, part INTEGER, body TEXT, PRIMARY KEY (file, part))")
     run("INSERT INTO files VALUES (1, 'a'), (2, 'b'), (3, 'a')")
@@ -137,13 +137,13 @@ def test_left_rows_of_few_keys_come_in_several_messages(run, asked, monkeypatch)
     text = "SELECT p.file, p.part, length(p.body) FROM pieces p JOIN files f ON f.id = p.file WHERE f.name = 'a'"
     monkeypatch.setattr(join, "LOOKUP_ROWS", 3)
     assert sorted(run(text)) == [(file, part, 400_000) for file in (1, 3) for part in range(4)]
-    assert asked == [2]
+    assert lookups == [2]
 
 
-def test_few_keys_with_many_rows_are_not_looked_up(tables, asked, monkeypatch):
+def test_few_left_keys_with_many_right_rows_skip_lookups(tables, lookups, monkeypatch):
     text = "SELECT p.id, f.miles FROM planes p JOIN flights f ON f.plane = p.id WHERE p.model = 'model 3'"
-    found = tables(text)
-    assert asked == [3]
-    monkeypatch.setattr(join, "KEYS_MAX", len(found) - 1)
-    assert sorted(tables(text)) == sorted(found)
-    assert asked == [3]
+    rows = tables(text)
+    assert lookups == [3]
+    monkeypatch.setattr(join, "KEYS_MAX", len(rows) - 1)
+    assert sorted(tables(text)) == sorted(rows)
+    assert lookups == [3]

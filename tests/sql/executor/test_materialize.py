@@ -1,4 +1,4 @@
-"""Tables that a subquery reads for many rows around it: read once, unless they cannot be kept."""
+"""Tests that a correlated subquery scans its table once for all outer rows, unless the table cannot be cached."""
 
 import re
 
@@ -10,7 +10,7 @@ from argosy.sql.executor import operators
 
 @pytest.fixture
 def tables(run):
-    """Five customers, and 3,000 orders of four of them."""
+    """Create five customers, and 3,000 orders that belong to four of them."""
     run("CREATE TABLE customers (id INTEGER PRIMARY KEY, least REAL)")
     run("CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER, price REAL, divisor INTEGER)")
     run.execute_many("INSERT INTO customers VALUES (?, ?)", [(each, each * 100.0) for each in range(5)])
@@ -19,8 +19,8 @@ def tables(run):
     return run
 
 
-def scanned(run, text):
-    """How many rows of orders a statement reads."""
+def scanned_rows(run, text):
+    """Return the number of rows that a statement reads from `orders`."""
     lines = [line for (line,) in run(f"EXPLAIN ANALYZE {text}")]
     (line,) = (line for line in lines if re.search("scan (orders|o) ?", line.strip()))
     return int(re.search(r"rows ([\d,]+) in", line)[1].replace(",", ""))
@@ -29,12 +29,12 @@ def scanned(run, text):
 COUNTS = "SELECT id, (SELECT count(*) FROM orders AS o WHERE o.customer = c.id AND o.price >= c.least) FROM customers c"
 
 
-def test_a_table_is_read_once_for_all_rows_around(tables):
-    found = tables(COUNTS)
-    assert found == [
+def test_table_is_scanned_once_for_all_outer_rows(tables):
+    result = tables(COUNTS)
+    assert result == [
         (c, sum(each % 4 == c and each / 2 >= c * 100 and each != 7 for each in range(3_000))) for c in range(5)
     ]
-    assert scanned(tables, COUNTS) == 3_000
+    assert scanned_rows(tables, COUNTS) == 3_000
     assert [line.strip().split(" columns")[0] for line in tables.plan(COUNTS)][-3:] == [
         "filter (o.price >= outer c.least)",
         "keep rows by o.customer = outer c.id",
@@ -42,21 +42,21 @@ def test_a_table_is_read_once_for_all_rows_around(tables):
     ]
 
 
-def test_no_more_is_read_than_answers_need(tables):
-    some = "SELECT id FROM customers c WHERE id < 4 AND EXISTS (SELECT 1 FROM orders o WHERE o.customer = c.id)"
-    assert tables(some) == [(0,), (1,), (2,), (3,)]
-    assert scanned(tables, some) < 100
-    assert tables(some.replace("id < 4 AND", "NOT")) == [(4,)]
+def test_materialization_reads_only_as_far_as_needed(tables):
+    text = "SELECT id FROM customers c WHERE id < 4 AND EXISTS (SELECT 1 FROM orders o WHERE o.customer = c.id)"
+    assert tables(text) == [(0,), (1,), (2,), (3,)]
+    assert scanned_rows(tables, text) < 100
+    assert tables(text.replace("id < 4 AND", "NOT")) == [(4,)]
 
 
-def test_a_part_that_an_index_finds_is_kept_for_all_rows_around(tables):
+def test_uncorrelated_index_scan_is_materialized(tables):
     text = "SELECT (SELECT sum(o.price) FROM orders o WHERE o.divisor < 3 AND o.customer = c.id) FROM customers c"
-    found = tables(text)
-    assert found == [(1_500.0,), (1_501.5,), (1_503.0,), (None,), (None,)]
+    result = tables(text)
+    assert result == [(1_500.0,), (1_501.5,), (1_503.0,), (None,), (None,)]
     tables("CREATE INDEX by_divisor ON orders (divisor)")
     assert "keep rows by o.customer = outer c.id" in (line.strip() for line in tables.plan(text))
     assert "scan orders as o by index by_divisor [divisor < 3]" in tables.plan(text)[-1]
-    assert tables(text) == found
+    assert tables(text) == result
 
 
 @pytest.mark.parametrize(
@@ -67,23 +67,23 @@ def test_a_part_that_an_index_finds_is_kept_for_all_rows_around(tables):
         "SELECT (SELECT max(o.price) FROM orders o WHERE o.id > c.id) FROM customers c",
     ],
 )
-def test_nothing_is_kept_for_one_row_around_or_where_a_key_is_given(tables, text):
+def test_no_materialization_for_one_outer_row_or_key_access(tables, text):
     assert not any("keep rows" in line for line in tables.plan(text))
 
 
-def test_a_table_too_large_to_be_kept_is_read_anew(tables, monkeypatch):
-    found = tables(COUNTS)
-    late = (
+def test_table_over_the_memory_limit_is_rescanned(tables, monkeypatch):
+    result = tables(COUNTS)
+    offset_query = (
         "SELECT (SELECT o.id FROM orders o WHERE o.customer = c.id ORDER BY o.id LIMIT 1 OFFSET 700) FROM customers c"
     )
     for rows in (0, 1_100):
         monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", rows * operators.estimate_row_bytes((1, 1.0)))
-        assert tables(COUNTS) == found
-        assert tables(late) == [(2_800,), (2_801,), (2_802,), (2_807,), (None,)]
+        assert tables(COUNTS) == result
+        assert tables(offset_query) == [(2_800,), (2_801,), (2_802,), (2_807,), (None,)]
 
 
-def test_a_row_that_fails_does_so_only_for_whom_it_is_meant(tables):
-    """Every thousandth order has no divisor; all of these are of customer 0."""
+def test_row_error_affects_only_matching_outer_rows(tables):
+    """Every thousandth order has a divisor of zero, and all of these belong to customer 0."""
     text = (
         "SELECT sum((SELECT count(o.id) FROM orders o WHERE o.customer = c.id AND 5 / o.divisor >= 0)) FROM customers c"
     )
@@ -93,8 +93,8 @@ def test_a_row_that_fails_does_so_only_for_whom_it_is_meant(tables):
     assert caught.value.state == "22012"
 
 
-def test_rows_read_before_one_that_fails_are_not_counted_for_whom_they_are_not_meant(tables):
-    """The thousandth order comes with the sixth page, the first that some customers look for later."""
+def test_failing_row_that_matches_no_outer_row_is_ignored(tables):
+    """The thousandth order is in the sixth page, which also has the first match of some later customers."""
     text = """
         SELECT id FROM customers c WHERE EXISTS (
             SELECT 1 FROM orders o
@@ -105,7 +105,7 @@ def test_rows_read_before_one_that_fails_are_not_counted_for_whom_they_are_not_m
     assert tables(text) == [(each,) for each in range(5)]
 
 
-def test_subqueries_within_subqueries_share_what_needs_neither(tables):
+def test_nested_subqueries_share_an_uncorrelated_scan(tables):
     text = """
         SELECT id FROM customers c WHERE EXISTS (
             SELECT 1 FROM customers d WHERE d.id = c.id + 1 AND (
@@ -113,16 +113,16 @@ def test_subqueries_within_subqueries_share_what_needs_neither(tables):
             ) = 2
         )
     """
-    wanted = [
+    expected = [
         c
         for c in range(4)
         if sum(each % 4 == c + 1 and each != 7 and each < c * 100 + 10 for each in range(3_000)) == 2
     ]
-    assert tables(text) == [(each,) for each in wanted]
-    assert scanned(tables, text) <= 3_000
+    assert tables(text) == [(each,) for each in expected]
+    assert scanned_rows(tables, text) <= 3_000
 
 
-def test_one_row_around_a_subquery_is_another_one_for_each_row_further_out(tables):
+def test_single_outer_row_changes_with_the_outermost_row(tables):
     text = """
         SELECT id, (
             SELECT (SELECT count(*) FROM orders o WHERE o.customer = d.id) FROM customers d WHERE d.id = c.id
@@ -134,6 +134,6 @@ def test_one_row_around_a_subquery_is_another_one_for_each_row_further_out(table
 @pytest.mark.parametrize(
     "joined", ["customers d JOIN orders o ON o.id = d.id", "orders o JOIN customers d ON o.id = d.id AND d.least < 999"]
 )
-def test_few_rows_of_a_join_have_the_columns_of_the_kept_ones(tables, joined):
+def test_join_lookups_return_the_materialized_columns(tables, joined):
     text = f"SELECT id, (SELECT sum(o.price) FROM {joined} JOIN customers e ON e.id > 3 WHERE o.customer <= c.least)"
     assert tables(f"{text} FROM customers c") == [(0, 2.0), (1, 5.0), (2, 5.0), (3, 5.0), (4, 5.0)]

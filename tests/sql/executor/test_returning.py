@@ -1,4 +1,4 @@
-"""RETURNING: what was written or removed, given when the changes are handed over."""
+"""Tests of RETURNING, which yields the written or deleted rows once the statement's changes are in the transaction."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def result_of(table, text, parameters=()):
     return table._run(table.session.execute(text, parameters))
 
 
-def test_an_insert_gives_whole_rows_with_their_defaults(table):
+def test_insert_returns_complete_rows_with_defaults(table):
     assert table("INSERT INTO t (n, k) VALUES (8, 4), (9, 5) RETURNING *") == [(4, None, "d", 8), (5, None, "d", 9)]
     assert table("INSERT INTO t SELECT k + 10, n, n || '!', NULL FROM t WHERE k < 3 RETURNING t.b || k AS c, n") == [
         ("1!11", None),
@@ -28,13 +28,13 @@ def test_an_insert_gives_whole_rows_with_their_defaults(table):
     ]
 
 
-def test_an_update_gives_rows_as_they_are_then(table):
+def test_update_returns_the_new_rows(table):
     text = "UPDATE t SET k = k + 10, n = n * 2 WHERE n > 1 RETURNING k, a, n, n > 5 AS large"
     assert table(text) == [(12, 20, 4, False), (13, None, 6, True)]
     assert table("UPDATE t AS u SET n = 0 WHERE k = 1 RETURNING u.*, u.k") == [(1, 10, "x", 0, 1)]
 
 
-def test_a_delete_gives_rows_as_they_were(table):
+def test_delete_returns_the_old_rows(table):
     assert table("DELETE FROM t WHERE k > 1 RETURNING b, n + k") == [("y", 4), (None, 6)]
     assert table("SELECT k FROM t") == [(1,)]
     assert table("DELETE FROM t RETURNING *") == [(1, 10, "x", 1)]
@@ -42,7 +42,7 @@ def test_a_delete_gives_rows_as_they_were(table):
     table.verify_indexes("t")
 
 
-def test_a_conflict_gives_what_was_written_in_the_order_of_the_rows(table):
+def test_upsert_returns_written_rows_in_input_order(table):
     text = "INSERT INTO t (k, n) VALUES (5, 5), (2, 6), (4, 4) ON CONFLICT (k) DO"
     assert table(f"{text} UPDATE SET n = excluded.n WHERE t.b = 'y' RETURNING k, n, b") == [
         (5, 5, "d"),
@@ -53,10 +53,10 @@ def test_a_conflict_gives_what_was_written_in_the_order_of_the_rows(table):
     assert table(f"{text} NOTHING RETURNING k") == []
 
 
-def test_a_result_has_columns_kinds_and_a_count(table):
+def test_result_has_column_names_types_and_count(table):
     result = result_of(table, "UPDATE t SET n = n + ? RETURNING k, b AS name, n + 1, length(b)", (1,))
     assert result.columns == ("k", "name", "column3", "length")
-    assert [(kind.type, kind.nullable) for kind in result.column_types] == [
+    assert [(column.type, column.nullable) for column in result.column_types] == [
         (Type.INTEGER, False),
         (Type.TEXT, True),
         (Type.INTEGER, True),
@@ -65,11 +65,11 @@ def test_a_result_has_columns_kinds_and_a_count(table):
     assert result.count == 3
     assert table._run(result.next()) == [(1, "x", 3, 1), (2, "y", 4, 1), (3, None, 5, None)]
     assert result.exhausted
-    none = result_of(table, "DELETE FROM t WHERE k > 9 RETURNING k")
-    assert (none.columns, none.count) == (("k",), 0)
+    empty = result_of(table, "DELETE FROM t WHERE k > 9 RETURNING k")
+    assert (empty.columns, empty.count) == (("k",), 0)
 
 
-def test_parameters_and_subqueries_stand_in_it(table):
+def test_returning_accepts_parameters_and_uncorrelated_subqueries(table):
     text = "UPDATE t SET n = ? WHERE k = ? RETURNING n + ?, (SELECT sum(n) FROM t), k IN (SELECT 1)"
     assert table(text, (7, 1, 100)) == [(107, 6, True)]
     assert table("DELETE FROM t WHERE k = 1 RETURNING (SELECT count(*) FROM t)") == [(3,)]
@@ -77,7 +77,7 @@ def test_parameters_and_subqueries_stand_in_it(table):
     assert error.state == "0A000" and "RETURNING" in error.message
 
 
-def test_what_fails_in_it_undoes_the_statement(table):
+def test_error_in_returning_undoes_the_statement(table):
     before = table("SELECT * FROM t")
     for text in ("UPDATE t SET n = 0", "DELETE FROM t", "INSERT INTO t VALUES (7, 7, 'q', 0)"):
         assert expect_error(table, f"{text} RETURNING 1 / (n - n)").state == "22012"
@@ -86,7 +86,7 @@ def test_what_fails_in_it_undoes_the_statement(table):
     assert expect_error(table, "INSERT INTO t VALUES (1, 7, 'q', 0) RETURNING k").state == "23505"
 
 
-def test_rows_are_given_when_the_changes_are_handed_over(table):
+def test_changes_apply_before_returned_rows_are_fetched(table):
     table("BEGIN")
     result = result_of(table, "DELETE FROM t WHERE k = 1 RETURNING k")
     assert table("SELECT k FROM t") == [(2,), (3,)]
@@ -95,7 +95,7 @@ def test_rows_are_given_when_the_changes_are_handed_over(table):
     assert table("SELECT count(*) FROM t") == [(3,)]
 
 
-def test_many_rows_of_parameters_give_none(table):
+def test_executemany_rejects_returning(table):
     with pytest.raises(SqlError) as caught:
         table.execute_many("INSERT INTO t (k) VALUES (?) RETURNING a, k", [(7,)])
     assert caught.value.state == "0A000" and "RETURNING" in caught.value.message
@@ -103,10 +103,10 @@ def test_many_rows_of_parameters_give_none(table):
     assert table("SELECT count(*) FROM t") == [(3,)]
 
 
-def test_what_it_holds_is_bounded(table, monkeypatch):
+def test_returned_rows_count_against_the_memory_limit(table, monkeypatch):
     count = BATCH_ROWS + 10
-    listed = ", ".join(f"({k})" for k in range(10, 10 + count))
-    assert len(table(f"INSERT INTO t (k) VALUES {listed} RETURNING k")) == count
+    values = ", ".join(f"({k})" for k in range(10, 10 + count))
+    assert len(table(f"INSERT INTO t (k) VALUES {values} RETURNING k")) == count
     monkeypatch.setattr("argosy.sql.executor.operators.OPERATOR_MEMORY_MAX", 1 << 16)
     assert limits.OPERATOR_MEMORY_MAX > 1 << 16
     assert expect_error(table, "DELETE FROM t WHERE k >= 10 RETURNING *").state == "53200"
@@ -114,7 +114,7 @@ def test_what_it_holds_is_bounded(table, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("text", "state", "place"),
+    ("text", "state", "expected_position"),
     [
         ("RETURNING nope", "42703", (1, 25)),
         ("RETURNING u.*", "42P01", (1, 25)),
@@ -123,12 +123,12 @@ def test_what_it_holds_is_bounded(table, monkeypatch):
         ("RETURNING k + b", "42804", (1, 25)),
     ],
 )
-def test_errors_have_a_place(table, text, state, place):
+def test_returning_errors_have_a_position(table, text, state, expected_position):
     error = expect_error(table, f"DELETE FROM t {text}")
-    assert (error.state, error.position) == (state, place)
+    assert (error.state, error.position) == (state, expected_position)
 
 
-def test_explain_shows_it(table):
+def test_explain_shows_returning(table):
     assert table.plan("DELETE FROM t WHERE k = 1 RETURNING k, n + 1") == [
         "delete t returning t.k, (t.n + 1)",
         "  project t.k, t.a, t.n",

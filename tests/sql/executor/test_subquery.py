@@ -1,4 +1,4 @@
-"""How often subqueries are carried out, and what their answers may hold in memory."""
+"""Tests of how often subqueries are evaluated, and of the memory limit on their cached results."""
 
 import pytest
 
@@ -7,36 +7,36 @@ from argosy.sql.executor import subquery
 
 
 @pytest.fixture
-def asked(run, monkeypatch):
-    """A table of 40 rows with four values of b; the forms of all answers that were worked out."""
+def evaluations(run, monkeypatch):
+    """Create a table of 40 rows with four values of b. Returns a list that records the kind of each evaluation."""
     run("CREATE TABLE t (a INTEGER PRIMARY KEY, b INTEGER)")
     run.execute_many("INSERT INTO t VALUES (?, ?)", [(a, a % 4) for a in range(40)])
-    forms = []
-    answer = subquery.evaluate_subquery
+    kinds = []
+    original = subquery.evaluate_subquery
 
-    def counted(form, source):
-        forms.append(form)
-        return answer(form, source)
+    def recording(kind, source):
+        kinds.append(kind)
+        return original(kind, source)
 
-    monkeypatch.setattr(subquery, "evaluate_subquery", counted)
-    return forms
+    monkeypatch.setattr(subquery, "evaluate_subquery", recording)
+    return kinds
 
 
-def test_one_without_columns_from_outside_is_answered_once(run, asked):
+def test_uncorrelated_subquery_is_evaluated_once(run, evaluations):
     assert len(run("SELECT a FROM t WHERE b = (SELECT max(b) FROM t) AND b IN (SELECT b FROM t)")) == 10
-    assert sorted(asked) == ["in", "scalar"]
+    assert sorted(evaluations) == ["in", "scalar"]
     assert (
         len(run("SELECT a FROM t WHERE (SELECT count(*) FROM t AS v WHERE v.b IN (SELECT 1) AND v.a = t.b) = 1")) == 10
     )
-    assert asked[2:] == ["in"] + ["scalar"] * 4
+    assert evaluations[2:] == ["in"] + ["scalar"] * 4
 
 
-def test_one_with_columns_from_outside_is_answered_once_for_each_of_their_values(run, asked):
+def test_correlated_subquery_is_evaluated_once_per_distinct_value(run, evaluations):
     assert len(run("SELECT a, (SELECT max(a) FROM t AS v WHERE v.b = t.b) FROM t")) == 40
-    assert asked == ["scalar"] * 4
+    assert evaluations == ["scalar"] * 4
 
 
-def test_parameters_are_those_of_the_statement(run, asked):
+def test_subquery_uses_the_statement_parameters(run, evaluations):
     assert run("SELECT a FROM t WHERE a > ? AND b = (SELECT ? + v.b FROM t AS v WHERE v.a = t.a - ?)", (35, 1, 1)) == [
         (37,),
         (38,),
@@ -47,22 +47,22 @@ def test_parameters_are_those_of_the_statement(run, asked):
     assert run("SELECT b FROM t WHERE a IN (SELECT 3 UNION SELECT 4)") == [(7,), (8,)]
 
 
-def test_answers_that_are_not_needed_any_more_give_way(run, asked, monkeypatch):
-    """Two sides of a UNION ALL are two batches, and each batch alone has room."""
+def test_memory_limit_applies_to_the_results_of_one_batch(run, evaluations, monkeypatch):
+    """The two sides of a UNION ALL are separate batches, and the results for either batch fit in memory."""
     text = "SELECT (SELECT sum(v.a) FROM t AS v WHERE v.a = d.a) FROM (SELECT * FROM t UNION ALL SELECT * FROM t) AS d"
     monkeypatch.setattr(subquery, "OPERATOR_MEMORY_MAX", 60 * 500)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
-    assert len(asked) == 40
+    assert len(evaluations) == 40
     monkeypatch.setattr(subquery, "OPERATOR_MEMORY_MAX", 5 * 500)
     with pytest.raises(SqlError) as caught:
         run(text)
     assert caught.value.state == "53200"
 
 
-def test_older_answers_give_way_to_newer_ones(run, asked, monkeypatch):
-    both = "(SELECT a FROM t UNION ALL SELECT a + 40 FROM t)"
-    text = f"SELECT (SELECT v.a FROM t AS v WHERE v.a = d.a % 40) FROM {both} AS d"
-    room = 40 * (subquery.estimate_row_bytes((1,)) * 2) + 1
-    monkeypatch.setattr(subquery, "OPERATOR_MEMORY_MAX", room)
+def test_older_cached_results_are_evicted(run, evaluations, monkeypatch):
+    union = "(SELECT a FROM t UNION ALL SELECT a + 40 FROM t)"
+    text = f"SELECT (SELECT v.a FROM t AS v WHERE v.a = d.a % 40) FROM {union} AS d"
+    memory_limit = 40 * (subquery.estimate_row_bytes((1,)) * 2) + 1
+    monkeypatch.setattr(subquery, "OPERATOR_MEMORY_MAX", memory_limit)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
-    assert len(asked) == 80
+    assert len(evaluations) == 80

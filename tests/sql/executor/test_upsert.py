@@ -1,4 +1,4 @@
-"""ON CONFLICT: rows that are left out, or that change the row in their way."""
+"""Tests of INSERT ... ON CONFLICT, which skips a conflicting row or updates the existing one."""
 
 import pytest
 
@@ -24,7 +24,7 @@ def rows(table):
     return table("SELECT * FROM t ORDER BY k")
 
 
-OLD = [(1, 10, "x", 1), (2, 20, "y", 2), (3, None, "z", 3)]
+INITIAL_ROWS = [(1, 10, "x", 1), (2, 20, "y", 2), (3, None, "z", 3)]
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ OLD = [(1, 10, "x", 1), (2, 20, "y", 2), (3, None, "z", 3)]
             2,
             [(4, None, None, 2), (5, None, None, 2)],
         ),
-        # The statement's own rows are in the way, too.
+        # Rows also conflict with earlier rows of the same statement.
         (
             "VALUES (4, 40, 'q', 0), (4, 41, 'r', 0), (5, 40, 's', 0), (6, 60, 'q', 0) ON CONFLICT DO NOTHING",
             1,
@@ -50,52 +50,52 @@ OLD = [(1, 10, "x", 1), (2, 20, "y", 2), (3, None, "z", 3)]
         ("SELECT k + 1, a + 1, b, n + 1 FROM t ON CONFLICT (k) DO NOTHING", 1, [(4, None, "z", 4)]),
     ],
 )
-def test_rows_in_conflict_are_left_out(table, text, count, new):
+def test_do_nothing_skips_conflicting_rows(table, text, count, new):
     if count is None:
         assert expect_error(table, f"INSERT INTO t {text}").state == "23505"
-        assert rows(table) == OLD
+        assert rows(table) == INITIAL_ROWS
         return
     assert table(f"INSERT INTO t {text}") == count
-    assert rows(table) == OLD + new
+    assert rows(table) == INITIAL_ROWS + new
 
 
-def test_a_conflict_with_another_key_than_the_one_that_is_named_is_an_error(table):
+def test_conflict_outside_the_conflict_target_is_an_error(table):
     for text in (
         "(4, 10, 'q', 0) ON CONFLICT (k) DO NOTHING",
         "(1, 40, 'q', 0) ON CONFLICT (a) DO UPDATE SET n = 0",
         "(3, NULL, 'q', 0) ON CONFLICT (a) DO NOTHING",
     ):
         assert expect_error(table, f"INSERT INTO t VALUES {text}").state == "23505"
-        assert rows(table) == OLD
+        assert rows(table) == INITIAL_ROWS
 
 
 def upsert(table, values, rest, parameters=()):
     return table(f"INSERT INTO t VALUES {values} ON CONFLICT {rest}", parameters)
 
 
-def test_a_row_in_the_way_is_updated(table):
+def test_do_update_changes_the_existing_row(table):
     assert (
         upsert(table, "(1, 99, 'q', 4), (4, 40, 'q', 0)", "(k) DO UPDATE SET n = t.n + excluded.n, b = excluded.b") == 2
     )
-    assert rows(table) == [(1, 10, "q", 5), OLD[1], OLD[2], (4, 40, "q", 0)]
+    assert rows(table) == [(1, 10, "q", 5), INITIAL_ROWS[1], INITIAL_ROWS[2], (4, 40, "q", 0)]
 
 
-def test_a_row_is_found_by_a_unique_index_and_may_change_its_keys(table):
+def test_row_found_by_unique_index_may_change_its_keys(table):
     assert (
         upsert(table, "(8, 20, 'q', 4), (9, 90, 'q', 4)", "(a) DO UPDATE SET k = excluded.k, a = a + 1, b = 'r'") == 2
     )
-    assert rows(table) == [OLD[0], OLD[2], (8, 21, "r", 2), (9, 90, "q", 4)]
+    assert rows(table) == [INITIAL_ROWS[0], INITIAL_ROWS[2], (8, 21, "r", 2), (9, 90, "q", 4)]
     assert upsert(table, "(7, 70, 'z', 3)", "(b, n) DO UPDATE SET a = excluded.k") == 1
     assert rows(table)[1] == (3, 7, "z", 3)
 
 
-def test_where_says_which_rows_change(table):
+def test_where_selects_the_rows_to_update(table):
     text = "(k) DO UPDATE SET n = excluded.n WHERE t.n < excluded.n AND excluded.b <> 'no'"
     assert upsert(table, "(1, 0, 'q', 1), (2, 0, 'q', 7), (3, 0, 'no', 7)", text) == 1
-    assert rows(table) == [OLD[0], (2, 20, "y", 7), OLD[2]]
+    assert rows(table) == [INITIAL_ROWS[0], (2, 20, "y", 7), INITIAL_ROWS[2]]
 
 
-def test_a_row_that_stays_as_it_is_may_be_met_again(table):
+def test_row_skipped_by_where_may_conflict_again(table):
     assert upsert(table, "(1, 0, 'q', 0), (1, 0, 'q', 5)", "(k) DO UPDATE SET n = excluded.n WHERE excluded.n > n") == 1
     assert rows(table)[0] == (1, 10, "x", 5)
 
@@ -111,7 +111,7 @@ def test_a_row_that_stays_as_it_is_may_be_met_again(table):
         ("(7, 77, 'q', 1), (8, 77, 'r', 2)", "(a) DO UPDATE SET k = excluded.k"),
     ],
 )
-def test_no_row_is_written_twice(table, values, rest):
+def test_upsert_cannot_write_a_row_twice(table, values, rest):
     assert upsert_fails(table, values, rest) == "21000"
 
 
@@ -122,14 +122,14 @@ def upsert_fails(table, values, rest, parameters=()):
     return error.state
 
 
-def test_a_key_that_a_row_has_left_is_free(table):
+def test_key_vacated_by_an_update_can_be_inserted(table):
     assert upsert(table, "(1, 0, 'q', 1), (1, 1, 'r', 1)", "(k) DO UPDATE SET k = 5") == 2
-    assert rows(table) == [(1, 1, "r", 1), *OLD[1:], (5, 10, "x", 1)]
+    assert rows(table) == [(1, 1, "r", 1), *INITIAL_ROWS[1:], (5, 10, "x", 1)]
     assert upsert(table, "(7, 20, 'q', 1), (8, 20, 's', 1)", "(a) DO UPDATE SET a = NULL") == 2
     assert (2, None, "y", 2) in rows(table) and (8, 20, "s", 1) in rows(table)
 
 
-def test_what_is_written_is_held_to_all_that_holds(table):
+def test_upsert_enforces_all_constraints(table):
     for change, state in (("n = 9", "23514"), ("k = NULL", "23502"), ("a = 20", "23505"), ("k = 2", "23505")):
         assert upsert_fails(table, "(1, 0, 'q', 0)", f"(k) DO UPDATE SET {change}") == state
     assert upsert_fails(table, "(1, 0, 'q', 9)", "DO NOTHING") == "23514"
@@ -139,21 +139,25 @@ def test_what_is_written_is_held_to_all_that_holds(table):
     assert upsert_fails(table, "(1, 0, 'q', 0), (2, 0, 'q', 0)", "(k) DO UPDATE SET b = 'x', n = 1") == "23505"
 
 
-def test_what_was_looked_for_is_not_asked_for_again(table, monkeypatch):
-    asked = []
-    plain = write_buffer.get_values
-    monkeypatch.setattr(write_buffer, "get_values", lambda of, keys: asked.append(len(keys)) or plain(of, keys))
+def test_uniqueness_check_skips_keys_known_to_be_absent(table, monkeypatch):
+    key_counts = []
+    original = write_buffer.get_values
+    monkeypatch.setattr(
+        write_buffer,
+        "get_values",
+        lambda transaction, keys: key_counts.append(len(keys)) or original(transaction, keys),
+    )
     assert upsert(table, "(4, 40, 'q', 0)", "DO NOTHING") == 1
     assert upsert(table, "(5, 50, 'q', 1)", "(k) DO NOTHING") == 1
-    assert asked == [0, 2]
+    assert key_counts == [0, 2]
 
 
-def test_keys_may_be_exchanged(table):
+def test_upsert_can_swap_unique_keys(table):
     assert upsert(table, "(1, 0, 'q', 0), (2, 0, 'q', 0)", "(k) DO UPDATE SET a = 30 - a") == 2
     assert rows(table)[:2] == [(1, 20, "x", 1), (2, 10, "y", 2)]
 
 
-def test_defaults_and_names(table):
+def test_upsert_with_defaults_and_table_alias(table):
     table("INSERT INTO t (k) VALUES (4)")
     assert (
         table(
@@ -170,7 +174,7 @@ def test_defaults_and_names(table):
     assert table("SELECT * FROM one") == [(7, 2)]
 
 
-def test_subqueries_and_parameters_stand_in_all_of_it(table):
+def test_upsert_accepts_parameters_and_uncorrelated_subqueries(table):
     text = (
         "(k) DO UPDATE SET n = (SELECT min(n) FROM t) + ?, b = ? WHERE t.n < (SELECT max(k) FROM t) AND excluded.a = ?"
     )
@@ -184,7 +188,7 @@ def test_subqueries_and_parameters_stand_in_all_of_it(table):
     assert error.state == "0A000" and "ON CONFLICT" in error.message
 
 
-def test_statements_of_one_transaction_meet_each_others_rows(table):
+def test_upsert_sees_earlier_writes_of_its_transaction(table):
     table("BEGIN")
     table("DELETE FROM t WHERE k = 1")
     assert upsert(table, "(1, 10, 'new', 0)", "DO NOTHING") == 1
@@ -193,7 +197,7 @@ def test_statements_of_one_transaction_meet_each_others_rows(table):
     assert rows(table)[0] == (1, 10, "new", 8)
 
 
-def test_many_rows_of_parameters(table):
+def test_upsert_through_executemany(table):
     text = "INSERT INTO t (k, n) VALUES (?, ?) ON CONFLICT"
     assert table.execute_many(f"{text} DO NOTHING", [(1, 5), (4, 5), (4, 6), (5, 5)]) == 1
     assert rows(table)[3:] == [(4, None, "d", 5)]
@@ -204,20 +208,22 @@ def test_many_rows_of_parameters(table):
     assert [row[3] for row in rows(table)[3:]] == [7, 1]
 
 
-def test_conflicts_over_several_batches(run):
+def test_conflicts_are_detected_across_batches(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER UNIQUE, n INTEGER)")
     count = BATCH_ROWS + 300
     run.execute_many("INSERT INTO t VALUES (?, ?, 0)", [(k, -k) for k in range(0, count, 2)])
-    listed = ", ".join(f"({k}, {-k}, 1)" for k in range(count))
-    assert run(f"INSERT INTO t VALUES {listed} ON CONFLICT (a) DO UPDATE SET n = excluded.n + 1") == count
+    values = ", ".join(f"({k}, {-k}, 1)" for k in range(count))
+    assert run(f"INSERT INTO t VALUES {values} ON CONFLICT (a) DO UPDATE SET n = excluded.n + 1") == count
     assert run("SELECT n, count(*) FROM t GROUP BY n ORDER BY n") == [(1, count // 2), (2, count // 2)]
-    twice = f"{listed}, (0, 5, 7)"
-    assert expect_error(run, f"INSERT INTO t VALUES {twice} ON CONFLICT (k) DO UPDATE SET n = 0").state == "21000"
-    assert run(f"INSERT INTO t VALUES {twice} ON CONFLICT DO NOTHING") == 0
+    with_duplicate = f"{values}, (0, 5, 7)"
+    assert (
+        expect_error(run, f"INSERT INTO t VALUES {with_duplicate} ON CONFLICT (k) DO UPDATE SET n = 0").state == "21000"
+    )
+    assert run(f"INSERT INTO t VALUES {with_duplicate} ON CONFLICT DO NOTHING") == 0
     assert set(run.verify_indexes("t").values()) == {count}
 
 
-def test_an_index_that_is_being_built_is_no_target(table, monkeypatch):
+def test_building_index_is_not_a_conflict_target(table, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 1)
     monkeypatch.setattr("argosy.sql.session.session.run_backfill", lambda *_: iter(()))
     table("CREATE UNIQUE INDEX slow ON t (n)")
@@ -226,7 +232,7 @@ def test_an_index_that_is_being_built_is_no_target(table, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("text", "state", "place"),
+    ("text", "state", "expected_position"),
     [
         ("VALUES (1) ON CONFLICT (n) DO NOTHING", "42P10", (1, 43)),
         ("VALUES (1) ON CONFLICT (k, a) DO NOTHING", "42P10", (1, 43)),
@@ -241,19 +247,19 @@ def test_an_index_that_is_being_built_is_no_target(table, monkeypatch):
         ("DEFAULT VALUES", "42601", (1, 16)),
     ],
 )
-def test_errors_have_a_place(table, text, state, place):
+def test_upsert_errors_have_a_position(table, text, state, expected_position):
     error = expect_error(table, f"INSERT INTO t (k) {text}")
-    assert (error.state, error.position) == (state, place), error
+    assert (error.state, error.position) == (state, expected_position), error
 
 
-def test_a_wrong_target_is_told_what_there_is(table):
+def test_invalid_conflict_target_hint_lists_the_unique_keys(table):
     assert (
         expect_error(table, "INSERT INTO t (k) VALUES (1) ON CONFLICT (n) DO NOTHING").hint
-        == "there are: (k), (a), (b, n)"
+        == "use one of: (k), (a), (b, n)"
     )
 
 
-def test_explain_shows_it(table):
+def test_explain_shows_on_conflict(table):
     assert (
         table.plan("INSERT INTO t (k) VALUES (1) ON CONFLICT DO NOTHING")[0]
         == "insert t on conflict (k), (a), (b, n) do nothing"

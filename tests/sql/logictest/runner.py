@@ -1,6 +1,6 @@
-"""sqllogictest's file format: statements that pass or fail, and queries with their expected rows.
+"""A runner for scripts in the sqllogictest format.
 
-Owns the form: records, type letters, sort modes, labels left aside, and the hash of long results.
+It supports statement and query records, column type letters, sort modes and hashed results. Labels are ignored.
 """
 
 import hashlib
@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-DEFAULT_HASH_THRESHOLD = 8  # values, unless the file sets hash-threshold
+DEFAULT_HASH_THRESHOLD = 8  # Results with more values are hashed, unless the script sets hash-threshold.
 
 
 @dataclass(frozen=True)
 class Record:
-    """A statement or a query of a file, and the line where it begins."""
+    """A statement or query of a script, and the line on which it starts."""
 
     line: int
     words: tuple[str, ...]
@@ -45,7 +45,7 @@ def parse_records(text: str) -> Iterator[Record]:
 
 
 def format_cell(value: Any, kind: str) -> str:
-    """A value in a result, by the letter of its column."""
+    """Format a result value according to its column's type letter."""
     if value is None:
         return "NULL"
     if kind == "I":
@@ -57,15 +57,15 @@ def format_cell(value: Any, kind: str) -> str:
 
 
 def format_cells(rows: list[tuple[Any, ...]], kinds: str, mode: str) -> list[str]:
-    made = [[format_cell(value, kind) for value, kind in zip(row, kinds, strict=True)] for row in rows]
+    formatted = [[format_cell(value, kind) for value, kind in zip(row, kinds, strict=True)] for row in rows]
     if mode == "rowsort":
-        made.sort()
-    flat = [cell for row in made for cell in row]
+        formatted.sort()
+    flat = [cell for row in formatted for cell in row]
     return sorted(flat) if mode == "valuesort" else flat
 
 
 def hash_if_long(values: list[str], threshold: int) -> list[str]:
-    """The values, or how many they are and their hash."""
+    """Return the values, or their count and hash if there are more than `threshold`."""
     if not threshold or len(values) <= threshold:
         return values
     digest = hashlib.md5("".join(each + "\n" for each in values).encode()).hexdigest()
@@ -73,7 +73,7 @@ def hash_if_long(values: list[str], threshold: int) -> list[str]:
 
 
 def run_script(text: str, run: Callable[[str], Any], error_type: type[Exception]) -> None:
-    """Carry a file out. Raises AssertionError that names the line."""
+    """Run a script. Raises AssertionError with the line number at the first mismatch."""
     threshold = DEFAULT_HASH_THRESHOLD
     for record in parse_records(text):
         match record.words:
@@ -90,11 +90,11 @@ def run_script(text: str, run: Callable[[str], Any], error_type: type[Exception]
                 except error_type as error:
                     assert " ".join(pattern) in str(error), f"line {record.line}: {error}"
                 else:
-                    raise AssertionError(f"line {record.line}: no error, but {actual}")
+                    raise AssertionError(f"line {record.line}: expected an error, got {actual}")
             case ("query", kinds, *rest):
                 mode = rest[0] if rest else "nosort"
                 actual = hash_if_long(format_cells(run(record.sql), kinds, mode), threshold)
-                # Values stand one a line, or a row a line with spaces between.
+                # A script lists either one value per line, or one row per line with spaces between the values.
                 expected = list(record.expected)
                 if len(expected) != len(actual):
                     expected = [cell for line in expected for cell in line.split()]
@@ -102,4 +102,4 @@ def run_script(text: str, run: Callable[[str], Any], error_type: type[Exception]
             case ("halt",):
                 return
             case _:
-                raise AssertionError(f"line {record.line}: {record.words[0]} is no record")
+                raise AssertionError(f"line {record.line}: unknown record type {record.words[0]}")

@@ -1,4 +1,4 @@
-"""The files of tests/sql/scripts, and that their runner bites."""
+"""Runs the scripts in tests/sql/logictest/scripts, and tests that the runner detects mismatches."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ FILES = sorted(Path(__file__).with_name("scripts").glob("*.test"))
 
 @pytest.mark.parametrize("batch_size", [None, 1, 2], indirect=True)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
-def test_file(run, file, batch_size):
+def test_logic_script_passes(run, file, batch_size):
     run_script(file.read_text(), run, SqlError)
 
 
@@ -27,7 +27,7 @@ def test_file(run, file, batch_size):
         "perform magic\n",
     ],
 )
-def test_what_is_not_as_expected_is_told(run, text):
+def test_runner_reports_a_mismatch_with_its_line(run, text):
     run("CREATE TABLE only (k INTEGER PRIMARY KEY)")
     with pytest.raises(AssertionError, match="line 1"):
         run_script(text, run, SqlError)

@@ -1,4 +1,4 @@
-"""Which key a scan reads by, whether rows are fetched behind entries, and which order needs no sort."""
+"""Tests of access path selection: the choice of index, index-only scans, and orders that need no sort."""
 
 import re
 from decimal import Decimal
@@ -26,8 +26,8 @@ def table(run):
     return run
 
 
-def read(run, text):
-    """The line of the scan, without what is behind its columns' names."""
+def scan_line(run, text):
+    """Return the last line of the plan, which is the scan, without its column list."""
     return run.plan(text)[-1].strip().split(" columns ")[0]
 
 
@@ -67,9 +67,9 @@ def read(run, text):
         ("c = CAST(NULL AS INTEGER)", "scan t by index by_c [c = NULL]"),
     ],
 )
-def test_the_key_is_chosen_in_a_stated_order(table, where, line):
+def test_index_is_chosen_in_order_of_preference(table, where, line):
     text = f"SELECT * FROM t WHERE {where}"
-    assert read(table, text) == line
+    assert scan_line(table, text) == line
     table("CREATE TABLE plain (k INTEGER PRIMARY KEY, a INTEGER, b TEXT, c REAL, u INTEGER)")
     table("INSERT INTO plain SELECT * FROM t")
     assert sorted(table(text)) == sorted(table(f"SELECT * FROM plain WHERE {where}"))
@@ -93,16 +93,16 @@ def test_the_key_is_chosen_in_a_stated_order(table, where, line):
         ("SELECT * FROM t WHERE u IN (30, 2, 7) ORDER BY u", "get t by index t_u_key [u in (30, 2, 7)]"),
     ],
 )
-def test_entries_suffice_and_orders_come_for_nothing(table, text, line):
-    assert read(table, text) == line
+def test_index_only_and_ordered_scans_need_no_sort(table, text, line):
+    assert scan_line(table, text) == line
     assert not any(each.strip().startswith("sort") for each in table.plan(text))
     table("CREATE TABLE plain (k INTEGER PRIMARY KEY, a INTEGER, b TEXT, c REAL, u INTEGER)")
     table("INSERT INTO plain SELECT * FROM t")
-    found, wanted = table(text), table(text.replace("FROM t", "FROM plain"))
-    assert found == wanted if "ORDER" in text else sorted(found) == sorted(wanted)
+    rows, expected = table(text), table(text.replace("FROM t", "FROM plain"))
+    assert rows == expected if "ORDER" in text else sorted(rows) == sorted(expected)
 
 
-@pytest.mark.parametrize("few", [1, 1_000])
+@pytest.mark.parametrize("lookup_limit", [1, 1_000])
 @pytest.mark.parametrize(
     ("where", "line"),
     [
@@ -122,19 +122,19 @@ def test_entries_suffice_and_orders_come_for_nothing(table, text, line):
         ("k IN (SELECT y FROM w WHERE w.x = t.a)", "scan t [all]"),
     ],
 )
-def test_what_a_subquery_gives_is_looked_up(table, monkeypatch, few, where, line):
-    """With many values the table is read between the first and the last of them."""
-    monkeypatch.setattr(scan, "KEYS_MAX", few)
-    monkeypatch.setattr(scan, "SPANS_MAX", few)
+def test_in_subquery_values_are_used_as_lookup_keys(table, monkeypatch, lookup_limit, where, line):
+    """With more values than the limit, the table is scanned from the first value to the last."""
+    monkeypatch.setattr(scan, "KEYS_MAX", lookup_limit)
+    monkeypatch.setattr(scan, "SPANS_MAX", lookup_limit)
     text = f"SELECT * FROM t WHERE {where}"
     assert line in [each.strip().split(" columns ")[0] for each in table.plan(text)]
     table("CREATE TABLE plain (k INTEGER PRIMARY KEY, a INTEGER, b TEXT, c REAL, u INTEGER)")
     table("INSERT INTO plain SELECT * FROM t")
-    hidden = re.sub(r"^(\w+) (NOT )?IN \(S", r"COALESCE(\1) \2IN (S", where).replace("t.a", "plain.a")
-    assert sorted(table(text), key=str) == sorted(table(f"SELECT * FROM plain WHERE {hidden}"), key=str)
+    opaque = re.sub(r"^(\w+) (NOT )?IN \(S", r"COALESCE(\1) \2IN (S", where).replace("t.a", "plain.a")
+    assert sorted(table(text), key=str) == sorted(table(f"SELECT * FROM plain WHERE {opaque}"), key=str)
 
 
-def test_the_first_or_last_row_has_the_extreme(table):
+def test_min_and_max_read_the_first_or_last_row(table):
     for text, line in {
         "SELECT max(k) FROM t": "scan t [all] backwards few: 1",
         "SELECT min(k) FROM t WHERE k > 3 AND b = 'b1'": "scan t [k > 3] few: 1",
@@ -148,7 +148,7 @@ def test_the_first_or_last_row_has_the_extreme(table):
         "SELECT max(k), count(*) FROM t": "scan t [all]",
         "SELECT min(y) FROM w WHERE x = 2": "scan w [x = 2]",
     }.items():
-        assert read(table, text) == line
+        assert scan_line(table, text) == line
         columns, rest = text.removeprefix("SELECT ").split(" FROM ")
         assert table(text) == table(f"SELECT {columns} FROM (SELECT * FROM {rest} LIMIT 99) s")
     table("DELETE FROM t WHERE a IS NOT NULL")
@@ -160,7 +160,7 @@ def test_the_first_or_last_row_has_the_extreme(table):
 
 
 @pytest.mark.parametrize(
-    ("pattern", "said"),
+    ("pattern", "condition"),
     [
         ("ab%", ">= 'ab' and k < 'ac'"),
         ("ab_%d", ">= 'ab' and k < 'ac'"),
@@ -172,18 +172,18 @@ def test_the_first_or_last_row_has_the_extreme(table):
         ("\U0010ffff%", None),
     ],
 )
-def test_a_pattern_with_a_beginning_is_a_span(run, pattern, said):
+def test_like_prefix_becomes_a_span(run, pattern, condition):
     texts = ["", "a", "ab", "abc", "abcd", "ab\U0010ffff", "ac", "aB", "b", "é", "éa", "ê", "a\ud7ffx", "\U0010ffffx"]
     run("CREATE TABLE s (k TEXT PRIMARY KEY)")
     run.execute_many("INSERT INTO s VALUES (?)", [(each,) for each in texts])
     text = f"SELECT k FROM s WHERE k LIKE '{pattern}'"
-    assert read(run, text) == ("scan s [all]" if said is None else f"scan s [k {said}]")
+    assert scan_line(run, text) == ("scan s [all]" if condition is None else f"scan s [k {condition}]")
     assert run(text) == run("SELECT k FROM s WHERE k LIKE ?", (pattern,))
 
 
-def test_sorts_that_an_index_does_not_do_are_left(table):
+def test_sort_remains_when_no_index_provides_the_order(table):
     for text in (
-        "SELECT * FROM t ORDER BY a",  # all rows would have to be fetched one by one
+        "SELECT * FROM t ORDER BY a",  # The index would require a lookup for every row.
         "SELECT a FROM t ORDER BY a NULLS LAST",
         "SELECT a, b FROM t ORDER BY a, b DESC",
     ):
@@ -191,25 +191,25 @@ def test_sorts_that_an_index_does_not_do_are_left(table):
     assert table("SELECT a FROM t ORDER BY a NULLS LAST LIMIT 1") == [(0,)]
 
 
-def test_joins_look_rows_up_by_an_index(table):
+def test_lookup_join_uses_a_secondary_index(table):
     unique = "SELECT t.k, w.y FROM w JOIN t ON t.u = w.y WHERE w.x = 2"
     assert table.plan(unique)[1].strip() == "lookup join on w.y = t.u"
     several = "SELECT w.y, t.k FROM t JOIN w ON w.z = t.b AND w.y > t.k AND w.x = t.a WHERE t.a = 1"
     assert table.plan(several)[1].strip() == "lookup join on t.b = w.z and t.a = w.x where (w.y > t.k)"
-    beside = "SELECT w.y, t.k FROM t JOIN w ON w.z = t.b AND w.y = t.u WHERE t.a IN (1, 2)"
-    assert table.plan(beside)[1].strip() == "lookup join on t.b = w.z where (t.u = w.y)"
+    with_residual = "SELECT w.y, t.k FROM t JOIN w ON w.z = t.b AND w.y = t.u WHERE t.a IN (1, 2)"
+    assert table.plan(with_residual)[1].strip() == "lookup join on t.b = w.z where (t.u = w.y)"
     by_name = "SELECT w.y, t.k FROM t LEFT JOIN w ON w.z = t.b AND w.y < 9 WHERE t.a = 1"
     assert table.plan(by_name)[1].strip() == "lookup left join on t.b = w.z"
-    found = [sorted(table(text)) for text in (unique, several, beside, by_name)]
+    rows = [sorted(table(text)) for text in (unique, several, with_residual, by_name)]
     for name in ("by_z", "by_a", "by_ab", "t_u_key"):
         table(f"DROP INDEX {name}")
-    assert [sorted(table(text)) for text in (unique, several, beside, by_name)] == found
-    assert all(found)
+    assert [sorted(table(text)) for text in (unique, several, with_residual, by_name)] == rows
+    assert all(rows)
 
 
-def test_writes_find_their_rows_by_an_index(table):
-    assert read(table, "UPDATE t SET c = 0 WHERE a = 3") == "scan t by index by_a [a = 3]"
-    assert read(table, "DELETE FROM w WHERE z = 'b1'") == "scan w by index by_z alone [z = 'b1']"
+def test_update_and_delete_use_an_index(table):
+    assert scan_line(table, "UPDATE t SET c = 0 WHERE a = 3") == "scan t by index by_a [a = 3]"
+    assert scan_line(table, "DELETE FROM w WHERE z = 'b1'") == "scan w by index by_z alone [z = 'b1']"
     count = table("SELECT count(*) FROM t WHERE a = 3")[0][0]
     assert table("UPDATE t SET a = a + 1 WHERE a = 3") == count
     assert table("DELETE FROM w WHERE z = 'b1'") == 8
@@ -217,7 +217,7 @@ def test_writes_find_their_rows_by_an_index(table):
     table.verify_indexes("w")
 
 
-def test_rows_that_changed_since_their_entries_were_read_are_asked_again(table, monkeypatch):
+def test_index_lookup_rechecks_rows_that_changed_after_the_scan(table, monkeypatch):
     monkeypatch.setattr(scan, "LOOKUP_KEYS", 2)
     table("BEGIN")
     result = table._run(table.session.execute("SELECT * FROM t WHERE a = 3"))
@@ -227,7 +227,7 @@ def test_rows_that_changed_since_their_entries_were_read_are_asked_again(table, 
         assert not table._run(result.next())
 
 
-def test_an_index_that_is_building_is_not_read(table, monkeypatch):
+def test_building_index_is_not_used_for_reads(table, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 7)
 
     def stop(done, total):
@@ -236,53 +236,69 @@ def test_an_index_that_is_building_is_not_read(table, monkeypatch):
     table.session.progress = stop
     with pytest.raises(KeyError):
         table("CREATE INDEX by_b ON t (b)")
-    assert read(table, "SELECT * FROM t WHERE b = 'b1'") == "scan t [all]"
+    assert scan_line(table, "SELECT * FROM t WHERE b = 'b1'") == "scan t [all]"
     assert len(table("SELECT * FROM t WHERE b = 'b1'")) == 13
 
 
-def test_an_integer_is_compared_with_reals_although_it_is_rounded_to_one(run):
+def test_integer_bound_on_real_key_compares_exactly(run):
     run("CREATE TABLE r (k REAL PRIMARY KEY)")
-    last = 2**53  # the next INTEGER is no REAL
+    last = 2**53  # The next integer is not representable as a REAL.
     run.execute_many("INSERT INTO r VALUES (?)", [(float(each),) for each in (1, last, last + 2)])
-    for sign, found in (("=", []), ("<", [1, last]), ("<=", [1, last]), (">", [last + 2]), (">=", [last + 2])):
-        assert run(f"SELECT k FROM r WHERE k {sign} ?", (last + 1,)) == [(each,) for each in found], sign
-        assert run(f"SELECT k FROM r WHERE k {sign} {last + 1}") == [(each,) for each in found], sign
+    for sign, expected in (("=", []), ("<", [1, last]), ("<=", [1, last]), (">", [last + 2]), (">=", [last + 2])):
+        assert run(f"SELECT k FROM r WHERE k {sign} ?", (last + 1,)) == [(each,) for each in expected], sign
+        assert run(f"SELECT k FROM r WHERE k {sign} {last + 1}") == [(each,) for each in expected], sign
     assert run("SELECT k FROM r WHERE k < 3 OR k = ?", (last,)) == [(1,), (last,)]
     assert run("EXPLAIN SELECT k FROM r WHERE k = ?", (1,))[-1][0].startswith("  get r [k = nearest_REAL(?1)]")
 
 
 @pytest.mark.parametrize("key", ["PRIMARY KEY (s, i)", "PRIMARY KEY (k)"])
-@pytest.mark.parametrize("said", ["i = ?", "i >= ?", "i IN (?, 1)"])
-def test_what_stands_behind_a_long_text_in_a_key_is_compared(run, key, said):
-    """The larger number makes the bound too long for a key, and the smaller one does not."""
+@pytest.mark.parametrize("condition", ["i = ?", "i >= ?", "i IN (?, 1)"])
+def test_column_after_a_truncated_bound_is_still_compared(run, key, condition):
+    """The larger number makes the bound exceed the key size limit, and the smaller one does not."""
     text = "x" * 385
     run(f"CREATE TABLE l (k INTEGER, s TEXT, i INTEGER, {key})")
     run("CREATE INDEX li ON l (s, i)")
     run("INSERT INTO l VALUES (1, ?, 7)", (text,))
-    assert run(f"SELECT i FROM l WHERE {said} AND s = ?", (2**62, text)) == []
-    assert run(f"DELETE FROM l WHERE {said} AND s = ?", (2**62, text)) == 0
-    assert run(f"DELETE FROM l WHERE {said} AND s = ?", (7, text)) == 1
+    assert run(f"SELECT i FROM l WHERE {condition} AND s = ?", (2**62, text)) == []
+    assert run(f"DELETE FROM l WHERE {condition} AND s = ?", (2**62, text)) == 0
+    assert run(f"DELETE FROM l WHERE {condition} AND s = ?", (7, text)) == 1
 
 
 @pytest.mark.parametrize("kind", ["INTEGER", "REAL", "NUMERIC"])
-def test_numbers_of_all_types_are_found_by_a_key_as_they_compare(run, kind):
-    make = {"INTEGER": int, "REAL": float, "NUMERIC": Decimal}[kind]
-    most = 2**63 - 1
-    keys = {make(each) for each in (-most, -3, -2, -1, 0, 1, 2, 3, 2**53, 2**53 + 1, most // 2)}
-    keys |= {make(each) for each in ("0.1", "0.5", "2.5")} if kind != "INTEGER" else {most}
-    given = [1, 1.0, 0.5, 1.5, 2.5, -0.5, -1.5, 0.1, Decimal("0.1"), 2**53 + 1, 2.0**53, 2.0**63, 1e300, -1e300, 5e-324]
-    given += [Decimal("1E+400"), Decimal("-1E+400"), Decimal(most), Decimal("2.50")]
+def test_key_spans_match_comparisons_across_numeric_types(run, kind):
+    convert = {"INTEGER": int, "REAL": float, "NUMERIC": Decimal}[kind]
+    largest = 2**63 - 1
+    keys = {convert(each) for each in (-largest, -3, -2, -1, 0, 1, 2, 3, 2**53, 2**53 + 1, largest // 2)}
+    keys |= {convert(each) for each in ("0.1", "0.5", "2.5")} if kind != "INTEGER" else {largest}
+    bounds = [
+        1,
+        1.0,
+        0.5,
+        1.5,
+        2.5,
+        -0.5,
+        -1.5,
+        0.1,
+        Decimal("0.1"),
+        2**53 + 1,
+        2.0**53,
+        2.0**63,
+        1e300,
+        -1e300,
+        5e-324,
+    ]
+    bounds += [Decimal("1E+400"), Decimal("-1E+400"), Decimal(largest), Decimal("2.50")]
     run(f"CREATE TABLE n (k {kind} PRIMARY KEY)")
     run.execute_many("INSERT INTO n VALUES (?)", [(each,) for each in keys])
     for sign, compare in {"=": eq, "<": lt, "<=": le, ">": gt, ">=": ge}.items():
-        for each in given:
-            meant = Decimal(repr(each)) if kind == "NUMERIC" and isinstance(each, float) else each
-            wanted = sorted((key,) for key in keys if compare(key, meant))
-            assert run(f"SELECT k FROM n WHERE k {sign} ?", (each,)) == wanted, (sign, each)
+        for each in bounds:
+            exact_bound = Decimal(repr(each)) if kind == "NUMERIC" and isinstance(each, float) else each
+            expected = sorted((key,) for key in keys if compare(key, exact_bound))
+            assert run(f"SELECT k FROM n WHERE k {sign} ?", (each,)) == expected, (sign, each)
             assert "[all]" not in str(run(f"EXPLAIN SELECT k FROM n WHERE k {sign} ?", (each,)))
 
 
-def test_parameters_may_be_null_or_the_same(table):
+def test_key_parameters_may_be_null_or_repeated(table):
     assert table("SELECT k FROM t WHERE k IN (?, ?, ?)", (3, None, 3)) == [(3,)]
     assert table("SELECT k FROM t WHERE a = ? AND c < ?", (None, 5.0)) == []
     lines = table("EXPLAIN SELECT k FROM t WHERE a = ?", (None,))
@@ -306,23 +322,23 @@ def test_parameters_may_be_null_or_the_same(table):
         ("FROM t JOIN w ON t.c = w.y AND w.y = 3", "scan t [all]"),
     ],
 )
-def test_what_is_said_of_a_column_counts_for_those_that_a_join_makes_equal_to_it(table, text, line):
+def test_predicates_propagate_through_join_equalities(table, text, line):
     text = f"SELECT t.c, w.z {text}"
     assert [each.strip().split(" columns ")[0] for each in table.plan(text) if "scan t " in each] == [line]
     opaque = text.replace("ON t.a =", "ON t.a + 0 =").replace("AND t.a =", "AND t.a + 0 =")
-    found = sorted(table(text), key=repr)
-    assert found
-    assert found == sorted(table(opaque), key=repr)
+    rows = sorted(table(text), key=repr)
+    assert rows
+    assert rows == sorted(table(opaque), key=repr)
 
 
-def test_what_both_sides_have_in_common_is_no_reason_to_read_all_of_it(run):
+def test_shared_key_prefix_does_not_prevent_a_lookup_join(run):
     run("CREATE TABLE customers (firm INTEGER, id INTEGER, PRIMARY KEY (firm, id))")
     run("CREATE TABLE orders (firm INTEGER, id INTEGER, customer INTEGER, PRIMARY KEY (firm, id))")
     run("CREATE INDEX by_customer ON orders (firm, customer)")
     run.execute_many("INSERT INTO customers VALUES (?, ?)", [(each % 2, each) for each in range(10)])
     run.execute_many("INSERT INTO orders VALUES (?, ?, ?)", [(each % 2, each, each % 10) for each in range(50)])
-    both = "o.firm = c.firm AND o.customer = c.id"
-    text = f"SELECT o.id FROM customers c JOIN orders o ON {both} WHERE c.firm = 1 AND c.id > 6"
+    join_condition = "o.firm = c.firm AND o.customer = c.id"
+    text = f"SELECT o.id FROM customers c JOIN orders o ON {join_condition} WHERE c.firm = 1 AND c.id > 6"
     assert run.plan(text)[1].strip() == "lookup join on c.firm = o.firm and c.id = o.customer"
     assert sorted(run(text)) == [(each,) for each in range(50) if each % 10 in (7, 9)]
 
@@ -340,7 +356,7 @@ def test_what_both_sides_have_in_common_is_no_reason_to_read_all_of_it(run):
         ("SELECT a, count(*) FROM t GROUP BY a HAVING count(*) = 3", "scan t [all]"),
     ],
 )
-def test_what_is_said_of_a_groups_keys_is_said_of_its_rows(table, text, line):
-    assert read(table, text) == line
+def test_predicate_on_group_keys_is_pushed_below_grouping(table, text, line):
+    assert scan_line(table, text) == line
     opaque = text.replace("GROUP BY a ", "GROUP BY a, k - k ").replace("HAVING a =", "HAVING max(a) =")
     assert sorted(table(text), key=repr) == sorted(table(opaque), key=repr)

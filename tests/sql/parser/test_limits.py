@@ -1,4 +1,4 @@
-"""What a text may cost, errors and their places, and what is refused by its name."""
+"""Tests of the parser's limits on size and nesting, of error positions, and of errors for unsupported features."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.parser import parser as parse
 
 
-def refused(text: str) -> SqlError:
+def parse_error(text: str) -> SqlError:
     with pytest.raises(SqlError) as caught:
         parse.parse(text)
     return caught.value
@@ -15,17 +15,17 @@ def refused(text: str) -> SqlError:
 
 @pytest.fixture
 def no_parser(monkeypatch):
-    """sqlglot's parser must not be reached."""
+    """Fail the test if sqlglot's parser is reached."""
 
     def parser():
-        raise AssertionError("the limits stand before the parser")
+        raise AssertionError("the limits must be checked before the parser runs")
 
     monkeypatch.setattr(parse._dialect, "parser", parser)
 
 
 @pytest.mark.parametrize("name", ["date", "timestamp", "decimal", "struct", "array", "interval"])
-def test_brackets_behind_names_of_types_stop_before_the_parser(no_parser, name):
-    error = refused("SELECT " + f"{name}(" * 24 + "1" + ")" * 24)
+def test_nested_type_names_are_rejected_before_parsing(no_parser, name):
+    error = parse_error("SELECT " + f"{name}(" * 24 + "1" + ")" * 24)
     assert error.state == "54001"
     assert error.position == (1, 8 + (limits.TYPE_DEPTH_MAX + 1) * (len(name) + 1) - 1)
 
@@ -40,25 +40,25 @@ def test_brackets_behind_names_of_types_stop_before_the_parser(no_parser, name):
         "SELECT " + "abs(" * 50 + "1" + ")" * 50,
     ],
 )
-def test_depth_stops_before_the_parser(no_parser, text):
-    assert refused(text).state == "54001"
+def test_deep_nesting_is_rejected_before_parsing(no_parser, text):
+    assert parse_error(text).state == "54001"
 
 
 @pytest.mark.parametrize("text", ["INSERT INTO t (a, NOT) VALUES (1)", "CREATE TABLE t (a INTEGER PRIMARY KEY, NOT)"])
-def test_a_text_that_the_parser_would_read_for_ever_is_refused(text):
-    error = refused(text)
+def test_text_that_would_hang_the_parser_is_rejected(text):
+    error = parse_error(text)
     assert (error.state, error.position) == ("42601", (1, text.index("NOT") + 1))
 
 
-def test_bytes_and_words_stop_before_the_parser(no_parser):
-    assert refused("SELECT '" + "é" * (limits.STATEMENT_BYTES_MAX // 2) + "'").state == "54000"
-    assert refused("SELECT " + "1," * (limits.TOKENS_MAX // 2) + "1").state == "54000"
+def test_byte_and_token_limits_apply_before_parsing(no_parser):
+    assert parse_error("SELECT '" + "é" * (limits.STATEMENT_BYTES_MAX // 2) + "'").state == "54000"
+    assert parse_error("SELECT " + "1," * (limits.TOKENS_MAX // 2) + "1").state == "54000"
 
 
-def test_chains_may_be_long_and_trees_not_deep():
+def test_long_chains_are_accepted_and_deep_trees_rejected():
     parse.parse("SELECT 1 WHERE " + " OR ".join(["TRUE"] * 2_000))
     parse.parse("SELECT " + "+".join(["1"] * 100))
-    assert refused("SELECT " + "+".join(["1"] * 500)).state == "54001"
+    assert parse_error("SELECT " + "+".join(["1"] * 500)).state == "54001"
 
 
 def test_case_and_coalesce_may_be_long(run):
@@ -69,25 +69,25 @@ def test_case_and_coalesce_may_be_long(run):
     assert run(text) == [("v2999", 3000), ("v5", 5)]
 
 
-def test_what_is_repeated_counts_again():
+def test_repeated_subexpressions_count_toward_the_limit():
     text = "TRUE"
     for _ in range(20):
         text = f"({text} BETWEEN TRUE AND TRUE)"
-    assert refused(f"SELECT {text}").state == "54001"
+    assert parse_error(f"SELECT {text}").state == "54001"
 
 
-def test_queries_are_counted_and_nested_so_deep():
+def test_query_count_and_depth_are_limited():
     def nested(depth):
         return "SELECT a FROM " + "(SELECT a FROM " * depth + "t" + ") AS t" * depth
 
     parse.parse(nested(limits.QUERY_DEPTH_MAX - 1))
-    assert refused(nested(limits.QUERY_DEPTH_MAX)).state == "54001"
+    assert parse_error(nested(limits.QUERY_DEPTH_MAX)).state == "54001"
     parse.parse(" UNION SELECT ".join(["SELECT 1"] + ["1"] * (limits.QUERIES_MAX - 2)))
-    assert refused(" UNION SELECT ".join(["SELECT 1"] + ["1"] * 10_000)).state == "54000"
-    assert refused(" EXCEPT SELECT 2 UNION SELECT ".join(["SELECT 1"] * 1_000)).state == "42601"
+    assert parse_error(" UNION SELECT ".join(["SELECT 1"] + ["1"] * 10_000)).state == "54000"
+    assert parse_error(" EXCEPT SELECT 2 UNION SELECT ".join(["SELECT 1"] * 1_000)).state == "42601"
 
 
-def test_a_name_of_with_counts_again_at_each_use():
+def test_with_query_counts_at_each_use():
     def chain(length, width):
         names = [
             f"q{n} AS (SELECT 1 FROM {', '.join([f'q{n - 1} AS x{m}' for m in range(width)])})"
@@ -96,23 +96,24 @@ def test_a_name_of_with_counts_again_at_each_use():
         return f"WITH q0 AS (SELECT 1), {', '.join(names)} SELECT * FROM q{length - 1}"
 
     parse.parse(chain(limits.QUERY_DEPTH_MAX - 1, 1))
-    assert refused(chain(limits.QUERY_DEPTH_MAX + 1, 1)).state == "54001"
-    assert refused(chain(8, 3)).state == "54000"
+    assert parse_error(chain(limits.QUERY_DEPTH_MAX + 1, 1)).state == "54001"
+    assert parse_error(chain(8, 3)).state == "54000"
     deep, wide = "+".join(["1"] * 100), " OR ".join(["TRUE"] * 20_000)
     assert (
-        refused(f"WITH q AS (SELECT {wide}) SELECT * FROM {', '.join(f'q AS q{n}' for n in range(9))}").state == "54001"
+        parse_error(f"WITH q AS (SELECT {wide}) SELECT * FROM {', '.join(f'q AS q{n}' for n in range(9))}").state
+        == "54001"
     )
     parse.parse(f"WITH q AS (SELECT {deep} AS a) SELECT * FROM q")
 
 
 @pytest.mark.parametrize(
-    ("text", "name", "place"),
+    ("text", "name", "expected_position"),
     [
         ("SELECT a FROM t UNION BY NAME SELECT 2", "BY NAME in UNION", (1, 8)),
-        ("SELECT * FROM (t JOIN u ON TRUE)", "a join in brackets", (1, 16)),
+        ("SELECT * FROM (t JOIN u ON TRUE)", "a parenthesized join", (1, 16)),
         ("SELECT * FROM t, LATERAL (SELECT 1) AS v", "LATERAL in FROM", (1, 34)),
         ("SELECT\n  1 = ANY (SELECT 1)", "ANY", (2, 19)),
-        ("SELECT (1, 2) IN (SELECT 1, 2)", "(a, b) as one value", (1, 9)),
+        ("SELECT (1, 2) IN (SELECT 1, 2)", "a row value such as (a, b)", (1, 9)),
         ("SELECT a FROM t FULL JOIN u ON 1 = 1", "FULL JOIN", (1, 27)),
         ("SELECT a FROM t RIGHT JOIN u USING (a)", "RIGHT JOIN with USING", (1, 28)),
         ("SELECT * FROM t JOIN u JOIN v ON u.a = v.a ON t.a = u.a", "JOINS in a table", (1, 22)),
@@ -159,30 +160,30 @@ def test_a_name_of_with_counts_again_at_each_use():
         ("UPDATE t SET a = 1 FROM u", "FROM", (1, 25)),
     ],
 )
-def test_what_is_not_supported_is_refused_by_name_and_place(text, name, place):
-    error = refused(text)
+def test_unsupported_feature_is_reported_with_name_and_position(text, name, expected_position):
+    error = parse_error(text)
     assert error.state == "0A000"
     assert name in error.message
-    assert error.position == place
+    assert error.position == expected_position
 
 
-def test_what_the_parser_gives_up_is_refused_and_not_logged(caplog):
-    error = refused("CREATE TABLE t a INTEGER PRIMARY KEY")
+def test_statement_unknown_to_sqlglot_is_rejected_without_logging(caplog):
+    error = parse_error("CREATE TABLE t a INTEGER PRIMARY KEY")
     assert (error.state, error.position) == ("42601", (1, 16))
     assert not caplog.records
 
 
-def test_wrong_syntax_has_a_place():
-    assert refused("SELECT a FROM t WHERE a ~ b").state == "42601"
-    assert refused("SELECT 1; SELECT 2").position == (1, 11)
-    assert refused("SELECT 'abc").state == "42601"
-    assert refused("CREATE DEFAULT LIKE t (a INTEGER PRIMARY KEY)").state == "42601"
-    assert refused("INSERT INTO t AS (a) VALUES (1)").state == "42601"
-    assert refused("CREATE TABLE t (a INTEGER PRIMARY KEY, UNIQUE ())").state == "42601"
-    assert refused("INSERT INTO t VALUES (1) ON CONFLICT WHERE a").position == (1, 44)
-    assert refused("SELECT a NOT IS NULL").position == (1, 14)
-    assert refused("SELECT a IS").position == (1, 10)
-    assert refused("").state == "42601"
+def test_syntax_errors_have_a_position():
+    assert parse_error("SELECT a FROM t WHERE a ~ b").state == "42601"
+    assert parse_error("SELECT 1; SELECT 2").position == (1, 11)
+    assert parse_error("SELECT 'abc").state == "42601"
+    assert parse_error("CREATE DEFAULT LIKE t (a INTEGER PRIMARY KEY)").state == "42601"
+    assert parse_error("INSERT INTO t AS (a) VALUES (1)").state == "42601"
+    assert parse_error("CREATE TABLE t (a INTEGER PRIMARY KEY, UNIQUE ())").state == "42601"
+    assert parse_error("INSERT INTO t VALUES (1) ON CONFLICT WHERE a").position == (1, 44)
+    assert parse_error("SELECT a NOT IS NULL").position == (1, 14)
+    assert parse_error("SELECT a IS").position == (1, 10)
+    assert parse_error("").state == "42601"
 
 
 @pytest.mark.parametrize(
@@ -199,17 +200,17 @@ def test_wrong_syntax_has_a_place():
         "INSERT INTO t VALUES (1) ON CONFLICT (a) DO UPDATE SET",
     ],
 )
-def test_a_part_that_is_empty_is_refused(text):
-    assert refused(text).state == "42601"
+def test_empty_clause_is_rejected(text):
+    assert parse_error(text).state == "42601"
 
 
-@pytest.mark.parametrize("more", ["WHERE a = 3", "SET b = 3", "RETURNING a RETURNING b", "RETURNING a WHERE a = 3"])
-def test_an_update_has_each_part_once(more):
-    assert refused(f"UPDATE t SET b = 1 WHERE b = 2 {more}").state == "42601"
+@pytest.mark.parametrize("clause", ["WHERE a = 3", "SET b = 3", "RETURNING a RETURNING b", "RETURNING a WHERE a = 3"])
+def test_update_rejects_a_repeated_clause(clause):
+    assert parse_error(f"UPDATE t SET b = 1 WHERE b = 2 {clause}").state == "42601"
 
 
 @pytest.mark.parametrize(
-    ("text", "state", "place"),
+    ("text", "state", "expected_position"),
     [
         ("SELECT nope FROM t", "42703", (1, 8)),
         ("SELECT a\nFROM nowhere", "42P01", (2, 6)),
@@ -249,11 +250,11 @@ def test_an_update_has_each_part_once(more):
         ("DROP INDEX nope", "42704", (1, 12)),
     ],
 )
-def test_errors_of_names_and_types_have_a_place(run, text, state, place):
+def test_name_and_type_errors_have_a_position(run, text, state, expected_position):
     run("CREATE TABLE t (a INTEGER PRIMARY KEY, b TEXT)")
     run("CREATE INDEX taken ON t (b)")
     with pytest.raises(SqlError) as caught:
         run(text)
     assert caught.value.state == state
-    assert caught.value.position == place
+    assert caught.value.position == expected_position
     assert SQLSTATE_NAMES[state] in str(caught.value)

@@ -1,4 +1,4 @@
-"""CHECK constraints: every row that is written is held to them, also after the node was opened again."""
+"""Tests that CHECK constraints apply to every written row, including after a restart."""
 
 import datetime as dt
 
@@ -11,12 +11,12 @@ from argosy.sql.storage.catalog import decode_table, encode_table
 from tests.sql.support.sync_session import SyncSession, expect_error
 
 
-def described(run, name):
-    def look(transaction):
+def get_descriptor(run, name):
+    def read_descriptor(transaction):
         schema = yield from run.engine.schemas.current(transaction)
         return (yield from schema.table(transaction, name))
 
-    return run._run(run.engine.database.run(look))
+    return run._run(run.engine.database.run(read_descriptor))
 
 
 @pytest.fixture
@@ -40,15 +40,15 @@ def table(run):
         ("UPDATE t SET s = 'b' || s", "t_s_check", "(k) = (1)"),
     ],
 )
-def test_a_row_that_breaks_one_is_refused_with_its_name_and_key(table, text, name, key):
+def test_violation_reports_constraint_name_and_row_key(table, text, name, key):
     before = table("SELECT * FROM t")
     error = expect_error(table, text)
     assert error.state == "23514"
-    assert f"table t breaks CHECK {name}: {key}" in error.message
+    assert f"row {key} violates check constraint {name} of table t" in error.message
     assert table("SELECT * FROM t") == before
 
 
-def test_many_rows_of_parameters_are_looked_at_too(table):
+def test_executemany_enforces_check_constraints(table):
     rows = [(k, 1.0, 2.0, "a") for k in range(5, -1, -1)]
     with pytest.raises(SqlError, match="t_k_check"):
         table.execute_many("INSERT INTO t VALUES (?, ?, ?, ?)", rows[:-2] + rows[-1:])
@@ -57,41 +57,41 @@ def test_many_rows_of_parameters_are_looked_at_too(table):
     assert table("SELECT low FROM t") == [(1.0,), (None,)]
 
 
-def test_null_breaks_none(table):
+def test_null_satisfies_a_check_constraint(table):
     table("UPDATE t SET low = NULL, s = NULL")
     table("UPDATE t SET high = 99, low = 98 WHERE k = 2")
     assert table("SELECT low, high FROM t") == [(None, 2.0), (98.0, 99.0)]
 
 
-def test_an_update_looks_only_at_what_it_changes(run):
+def test_update_checks_only_constraints_on_changed_columns(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER, b INTEGER, CHECK (10 / a > 0), CHECK (b < 5))")
     run("INSERT INTO t VALUES (1, 2, 3)")
-    assert [name for name, _ in plan_of(run, "UPDATE t SET b = 4")] == ["t_b_check"]
-    assert plan_of(run, "UPDATE t SET k = 4") == []
+    assert [name for name, _ in planned_checks(run, "UPDATE t SET b = 4")] == ["t_b_check"]
+    assert planned_checks(run, "UPDATE t SET k = 4") == []
     assert expect_error(run, "UPDATE t SET a = 0").state == "22012"
     assert expect_error(run, "UPDATE t SET b = 4 + a").state == "23514"
 
 
-def plan_of(run, text):
+def planned_checks(run, text):
     run(text)
-    (found,) = [each for name, each in run.engine.schemas.latest.plans.items() if name[0] == text]
-    guard = found.prepared.root.checks
-    return [] if guard is None else [(each.name, condition) for each, condition in guard.conditions]
+    (cached,) = [each for name, each in run.engine.schemas.latest.plans.items() if name[0] == text]
+    checks = cached.prepared.root.checks
+    return [] if checks is None else [(each.name, condition) for each, condition in checks.conditions]
 
 
-def test_names_are_made_as_in_postgresql(run):
+def test_default_constraint_names_follow_postgresql(run):
     run(
         "CREATE TABLE t (a INTEGER PRIMARY KEY CHECK (a > b) CHECK (a > 0) CHECK (a < 9), b INTEGER, "
         "CONSTRAINT t_b_check UNIQUE (b), CHECK (b > 0), CHECK (a + b > 0), CHECK (TRUE))"
     )
-    names = [each.name for each in described(run, "t").checks]
+    names = [each.name for each in get_descriptor(run, "t").checks]
     assert names == ["t_check", "t_a_check", "t_a_check1", "t_b_check1", "t_check1", "t_check2"]
     long = "ä" * 31
     run(f"CREATE TABLE {long} (k INTEGER PRIMARY KEY CHECK (k > 0))")
-    assert len(described(run, long).checks[0].name.encode()) <= 64
+    assert len(get_descriptor(run, long).checks[0].name.encode()) <= 64
 
 
-def test_every_type_and_quoted_names_can_stand_in_one(run):
+def test_check_supports_all_types_and_quoted_names(run):
     run(
         "CREATE TABLE t (k INTEGER PRIMARY KEY, "
         """ "A b" TEXT CHECK ("A b" <> 'it''s' AND length("A b") BETWEEN 1 AND 3), """
@@ -102,7 +102,7 @@ def test_every_type_and_quoted_names_can_stand_in_one(run):
         assert expect_error(run, f'UPDATE t SET "{column}" = ?', (value,)).state == "23514", column
 
 
-def test_they_are_there_when_the_node_is_opened_again(tmp_path):
+def test_check_constraints_survive_a_restart(tmp_path):
     with argosy.open(tmp_path / "node") as database:
         run = SyncSession(SqlEngine(database.router), database.runner.run)
         run("CREATE TABLE t (k INTEGER PRIMARY KEY, CONSTRAINT few CHECK (k <\n 9))")
@@ -110,17 +110,17 @@ def test_they_are_there_when_the_node_is_opened_again(tmp_path):
         run = SyncSession(SqlEngine(database.router), database.runner.run)
         assert "few" in expect_error(run, "INSERT INTO t VALUES (9)").message
         run("INSERT INTO t VALUES (8)")
-        (check,) = described(run, "t").checks
+        (check,) = get_descriptor(run, "t").checks
         assert check.text == "(k <\n 9)"
 
 
-def test_a_descriptor_comes_back_as_it_was(table):
-    found = described(table, "t")
-    assert decode_table(encode_table(found)) == found
-    assert [each.text for each in found.checks][-1] == "(s LIKE 'a%' -- at the start\n)"
+def test_descriptor_with_checks_round_trips(table):
+    descriptor = get_descriptor(table, "t")
+    assert decode_table(encode_table(descriptor)) == descriptor
+    assert [each.text for each in descriptor.checks][-1] == "(s LIKE 'a%' -- at the start\n)"
 
 
-def test_a_varchar_has_a_check_of_its_length(run):
+def test_varchar_length_is_a_check_constraint(run):
     run('CREATE TABLE v (k INTEGER PRIMARY KEY, "a""b" VARCHAR(3) NOT NULL, c VARCHAR)')
     run("INSERT INTO v VALUES (1, 'äöü', 'abcd')")
     error = expect_error(run, 'UPDATE v SET "a""b" = \'abcd\'')

@@ -13,7 +13,7 @@ def item(run):
 
 
 @pytest.mark.parametrize(
-    "statement, wanted",
+    "statement, expected",
     [
         ("SELECT 0.1 + 0.2", 0.3),
         ("SELECT cents / 100.0 FROM item", 0.07),
@@ -33,12 +33,12 @@ def item(run):
         ("SELECT ratio * 3.0 FROM item", 0.1 * 3),
     ],
 )
-def test_result_type(item, statement, wanted):
-    assert repr(item(statement)) == repr([(wanted,)])
+def test_decimal_expression_has_the_expected_type(item, statement, expected):
+    assert repr(item(statement)) == repr([(expected,)])
 
 
 @pytest.mark.parametrize(
-    "statement, wanted",
+    "statement, expected",
     [
         ("SELECT 1 - :x", 1 - 0.07),
         ("SELECT ratio * (1.0 - :x) FROM item", 0.1 * (1 - 0.07)),
@@ -49,8 +49,8 @@ def test_result_type(item, statement, wanted):
         ("UPDATE item SET price = price * (1 - :x) RETURNING price", Decimal("0.47")),
     ],
 )
-def test_float_parameter_is_exact_only_beside_a_numeric(item, statement, wanted):
-    assert repr(item(statement, {"x": 0.07})) == repr([(wanted,)])
+def test_float_parameter_is_exact_only_with_a_numeric_operand(item, statement, expected):
+    assert repr(item(statement, {"x": 0.07})) == repr([(expected,)])
 
 
 @pytest.mark.parametrize(

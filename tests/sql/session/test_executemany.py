@@ -1,4 +1,4 @@
-"""One statement for many rows of parameters: one transaction, all or nothing, each row as if it came alone."""
+"""Tests of executemany, which is atomic and has the same effect as running the statement once per parameter row."""
 
 import datetime as dt
 from decimal import Decimal
@@ -17,35 +17,35 @@ def table(run):
     return run
 
 
-def failed(run, text, rows) -> str:
+def error_state(run, text, rows) -> str:
     with pytest.raises(SqlError) as caught:
         run.execute_many(text, rows)
     return caught.value.state
 
 
-def test_every_row_of_parameters_becomes_a_row(table):
+def test_insert_writes_every_parameter_row(table):
     assert table.execute_many("INSERT INTO t (k, v) VALUES (?, ?)", ((k, f"v{k}") for k in range(3_000))) == 3_000
     assert table("SELECT count(*), min(v), max(n) FROM t") == [(3_000, "v0", 0.5)]
     assert table.execute_many("INSERT INTO t VALUES (?, 'a', 1), (-?, 'b', 2)", [(5_000, 5_000), (5_001, 5_001)]) == 4
     assert table("SELECT k, v FROM t WHERE k < 0") == [(-5_001, "b"), (-5_000, "b")]
 
 
-def test_names_may_stand_for_places(table):
+def test_named_parameters_are_supported(table):
     assert table.execute_many("INSERT INTO t VALUES (:k, :v, :k)", [{"k": 1, "v": "a"}, {"v": "b", "k": 2}]) == 2
     assert table("SELECT * FROM t") == [(1, "a", 1.0), (2, "b", 2.0)]
-    assert failed(table, "INSERT INTO t VALUES (:k, :v, :k)", [{"k": 3}]) == "22023"
+    assert error_state(table, "INSERT INTO t VALUES (:k, :v, :k)", [{"k": 3}]) == "22023"
 
 
-def test_a_column_may_hold_null_and_several_types(table):
+def test_parameter_may_mix_null_and_several_types(table):
     rows = [(1, None, 1), (2, "b", None), (3, None, 2.5), (4, "d", Decimal("0.5")), (5, None, None), (6, "f", 7)]
     assert table.execute_many("INSERT INTO t VALUES (?, ?, ?)", rows) == 6
-    told = [(1, None, 1.0), (2, "b", None), (3, None, 2.5), (4, "d", 0.5), (5, None, None), (6, "f", 7.0)]
-    assert table("SELECT * FROM t") == told
+    expected = [(1, None, 1.0), (2, "b", None), (3, None, 2.5), (4, "d", 0.5), (5, None, None), (6, "f", 7.0)]
+    assert table("SELECT * FROM t") == expected
     assert table.execute_many("UPDATE t SET v = ? WHERE n = ?", [("one", 1), (None, 7.0), ("none", None)]) == 2
     assert table("SELECT k, v FROM t WHERE k IN (1, 6)") == [(1, "one"), (6, None)]
 
 
-def test_values_of_every_type_come_back(run):
+def test_values_of_every_type_round_trip(run):
     run("CREATE TABLE a (k INTEGER PRIMARY KEY, b BLOB, t BOOLEAN, d DATE, s TIMESTAMP, x NUMERIC(9, 2))")
     rows = [
         (1, b"\x00\xff", True, dt.date(2024, 2, 29), dt.datetime(2024, 2, 29, 1, 2, 3, 4), Decimal("1.25")),
@@ -56,15 +56,15 @@ def test_values_of_every_type_come_back(run):
     assert run("SELECT * FROM a") == rows
 
 
-def test_numbers_are_rounded_as_those_of_a_single_row(run):
+def test_numeric_is_rounded_as_in_a_single_execute(run):
     run("CREATE TABLE a (x NUMERIC PRIMARY KEY)")
     long = Decimal("0." + "123456789" * 6)
     run("INSERT INTO a VALUES (?)", (long,))
-    assert failed(run, "INSERT INTO a VALUES (?)", [(long,)]) == "23505"
+    assert error_state(run, "INSERT INTO a VALUES (?)", [(long,)]) == "23505"
     assert run.execute_many("DELETE FROM a WHERE x = ?", [(None,), (long,)]) == 1
 
 
-def test_updates_and_deletes_meet_what_earlier_rows_did(table):
+def test_later_rows_see_the_effects_of_earlier_rows(table):
     table("INSERT INTO t VALUES (1, 'a', 1), (2, 'b', 2)")
     assert table.execute_many("UPDATE t SET n = n + ? WHERE k = ?", [(1, 1), (1, 1), (5, 2), (5, 3)]) == 3
     assert table("SELECT k, n FROM t") == [(1, 3.0), (2, 7.0)]
@@ -74,108 +74,113 @@ def test_updates_and_deletes_meet_what_earlier_rows_did(table):
 
 
 @pytest.mark.parametrize(
-    ("conflict", "statements", "left"),
+    ("conflict", "statements", "expected"),
     [
         ("(k) DO UPDATE SET n = n + excluded.n", 3, [(1, 7.0), (2, 2.0), (3, 4.0), (4, 1.0)]),
         ("(k) DO UPDATE SET n = n + excluded.n WHERE n < 2", 3, [(1, 3.0), (2, 2.0), (3, 4.0), (4, 1.0)]),
-        ("(k) DO UPDATE SET n = n + ?", 6, None),  # another one for each row
-        ("(k) DO UPDATE SET k = t.k + 10", 6, None),  # a later row may meet the new key
-        ("(k) DO UPDATE SET v = excluded.k || 'v'", 6, None),  # v is UNIQUE
+        ("(k) DO UPDATE SET n = n + ?", 6, None),  # The parameter differs for each row.
+        ("(k) DO UPDATE SET k = t.k + 10", 6, None),  # A later row may conflict with the new key.
+        ("(k) DO UPDATE SET v = excluded.k || 'v'", 6, None),  # Column v is UNIQUE.
         ("DO NOTHING", 1, [(1, 1.0), (2, 2.0), (3, 4.0), (4, 1.0)]),
     ],
 )
-def test_a_row_updates_what_an_earlier_one_wrote(run, monkeypatch, conflict, statements, left):
+def test_upsert_updates_rows_written_by_earlier_parameter_rows(run, monkeypatch, conflict, statements, expected):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT UNIQUE, n REAL)")
     rows = [(1, 1), (2, 2), (1, 2), (3, 4), (1, 4), (4, 1)]
     rows = [row + (row[1],) * conflict.count("?") for row in rows]
     text = f"INSERT INTO t (k, n) VALUES (?, ?) ON CONFLICT {conflict}"
-    carried_out = []
-    carry_out = WriteExecutor.execute
-    monkeypatch.setattr(WriteExecutor, "execute", lambda *some: carried_out.append(some) or carry_out(*some))
+    calls = []
+    original = WriteExecutor.execute
+    monkeypatch.setattr(WriteExecutor, "execute", lambda *args: calls.append(args) or original(*args))
     run.execute_many(text, rows)
-    assert len(carried_out) == statements
-    found = run("SELECT k, n FROM t")
+    assert len(calls) == statements
+    bulk_result = run("SELECT k, n FROM t")
     run("DELETE FROM t")
     for row in rows:
         run(text, row)
-    assert found == run("SELECT k, n FROM t") == (left or found)
+    assert bulk_result == run("SELECT k, n FROM t") == (expected or bulk_result)
 
 
-def test_a_part_that_fails_takes_back_those_before_it(table):
+def test_failed_batch_undoes_the_earlier_batches(table):
     text = "INSERT INTO t VALUES (?, 'a', ?) ON CONFLICT (k) DO UPDATE SET n = 1 / excluded.n"
-    assert failed(table, text, [(1, 1), (1, 2), (1, 0)]) == "22012"
+    assert error_state(table, text, [(1, 1), (1, 2), (1, 0)]) == "22012"
     assert table("SELECT * FROM t") == []
 
 
-@pytest.mark.parametrize("open_already", [False, True])
-def test_all_is_done_or_nothing(table, open_already):
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_executemany_is_atomic(table, in_transaction):
     table("INSERT INTO t VALUES (1, 'a', 1)")
-    if open_already:
+    if in_transaction:
         table("BEGIN")
         table("INSERT INTO t VALUES (2, 'b', 0)")
-    assert failed(table, "INSERT INTO t (k) VALUES (?)", [(7,), (8,), (1,)]) == "23505"
-    assert failed(table, "INSERT INTO t (k) VALUES (?)", [(7,), (7,)]) == "23505"
-    assert failed(table, "INSERT INTO t (k) VALUES (?)", [(7,), (None,)]) == "23502"
-    assert failed(table, "UPDATE t SET n = 1 / ? WHERE k = ?", [(1, 1), (0, 1)]) == "22012"
-    assert failed(table, "UPDATE t SET k = ? WHERE k = ?", [(9, 1), (None, 9)]) == "23502"
-    if open_already:
+    assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(7,), (8,), (1,)]) == "23505"
+    assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(7,), (7,)]) == "23505"
+    assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(7,), (None,)]) == "23502"
+    assert error_state(table, "UPDATE t SET n = 1 / ? WHERE k = ?", [(1, 1), (0, 1)]) == "22012"
+    assert error_state(table, "UPDATE t SET k = ? WHERE k = ?", [(9, 1), (None, 9)]) == "23502"
+    if in_transaction:
         table("COMMIT")
-    assert table("SELECT k, n FROM t") == [(1, 1.0), (2, 0.0)][: 1 + open_already]
+    assert table("SELECT k, n FROM t") == [(1, 1.0), (2, 0.0)][: 1 + in_transaction]
 
 
-def test_a_statement_at_the_limit_of_its_transaction_hands_nothing_on(table, monkeypatch):
+def test_statement_over_the_write_limit_writes_nothing(table, monkeypatch):
     monkeypatch.setattr("argosy.txn.client.transaction.TRANSACTION_KEYS_MAX", 5)
     table("BEGIN")
     table("INSERT INTO t (k) VALUES (1), (2)")
-    assert failed(table, "INSERT INTO t (k) VALUES (?)", [(k,) for k in range(3, 9)]) == "54000"
+    assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(k,) for k in range(3, 9)]) == "54000"
     with pytest.raises(SqlError, match="54000"):
         table("INSERT INTO t (k) VALUES (3), (4), (5), (6)")
     table("COMMIT")
     assert table("SELECT k FROM t") == [(1,), (2,)]
 
 
-def test_values_that_are_none_of_sql_are_told(table):
+def test_invalid_parameter_values_are_rejected(table):
     text = "INSERT INTO t VALUES (?, ?, ?)"
     for bad in (1 << 63, -(1 << 63) - 1, [1], 1j):
-        assert failed(table, text, [(1, "a", 1.0), (bad, "b", 1.0)]) in ("22003", "22023")
-    assert failed(table, text, [(1, "a", 1.0), (2, "\ud800", 1.0)]) == "22023"
-    assert failed(table, text, [(1, "a", 1.0), (2, "b", float("nan"))]) == "22003"
-    assert failed(table, text, [(1, "a", 1.0), (2, "b")]) == "22023"
-    assert failed(table, text, [(1, "a", 1.0), (2, 7, 1.0)]) == "42804"
+        assert error_state(table, text, [(1, "a", 1.0), (bad, "b", 1.0)]) in ("22003", "22023")
+    assert error_state(table, text, [(1, "a", 1.0), (2, "\ud800", 1.0)]) == "22023"
+    assert error_state(table, text, [(1, "a", 1.0), (2, "b", float("nan"))]) == "22003"
+    assert error_state(table, text, [(1, "a", 1.0), (2, "b")]) == "22023"
+    assert error_state(table, text, [(1, "a", 1.0), (2, 7, 1.0)]) == "42804"
     assert table("SELECT * FROM t") == []
     assert table.execute_many(text, [(1, "ä", -1.5)]) == 1
 
 
-def test_only_writes_take_many_rows_and_no_rows_are_nothing(table):
-    assert failed(table, "SELECT ?", [(1,)]) == "0A000"
+def test_query_is_rejected_and_empty_input_writes_nothing(table):
+    assert error_state(table, "SELECT ?", [(1,)]) == "0A000"
     assert table.execute_many("INSERT INTO t (k) VALUES (?)", []) == 0
 
 
-def test_the_rows_of_parameters_have_a_limit(table, monkeypatch):
+def test_number_of_parameter_rows_is_limited(table, monkeypatch):
     monkeypatch.setattr(executemany, "TRANSACTION_KEYS_MAX", 10)
 
     def endless():
         while True:
             yield (1,)
 
-    assert failed(table, "DELETE FROM t WHERE k = ?", endless()) == "54000"
+    assert error_state(table, "DELETE FROM t WHERE k = ?", endless()) == "54000"
 
 
-def test_a_plan_is_made_once_for_all_rows(table, monkeypatch):
-    made = []
-    keep = Schema.cache_plan
-    monkeypatch.setattr(Schema, "cache_plan", lambda self, name, plan: made.append(name) or keep(self, name, plan))
+def test_statement_is_planned_once_for_all_rows(table, monkeypatch):
+    cached = []
+    original = Schema.cache_plan
+    monkeypatch.setattr(
+        Schema, "cache_plan", lambda self, name, plan: cached.append(name) or original(self, name, plan)
+    )
     text = "INSERT INTO t VALUES (?, ?, ?)"
     table.execute_many(text, [(k, None if k % 3 else "v", k % 5 or None) for k in range(100)])
     table.execute_many(text, [(k, None if k % 3 else "v", k % 5 or None) for k in range(100, 200)])
-    assert [name for name, _ in made] == [text]
+    assert [name for name, _ in cached] == [text]
 
 
-def test_times_with_a_zone_are_none_of_sqls(table):
+def test_timestamp_with_time_zone_is_rejected(table):
     table("CREATE TABLE u (k INTEGER PRIMARY KEY, at TIMESTAMP, day DATE)")
-    moment = dt.datetime(2024, 2, 29, 12)
+    timestamp = dt.datetime(2024, 2, 29, 12)
     assert (
-        failed(table, "INSERT INTO u VALUES (?, ?, NULL)", [(1, moment), (2, moment.replace(tzinfo=dt.UTC))]) == "22023"
+        error_state(table, "INSERT INTO u VALUES (?, ?, NULL)", [(1, timestamp), (2, timestamp.replace(tzinfo=dt.UTC))])
+        == "22023"
     )
-    assert table.execute_many("INSERT INTO u VALUES (?, ?, ?)", [(1, moment, moment.date()), (2, None, None)]) == 2
-    assert table("SELECT at, day FROM u ORDER BY k") == [(moment, moment.date()), (None, None)]
+    assert (
+        table.execute_many("INSERT INTO u VALUES (?, ?, ?)", [(1, timestamp, timestamp.date()), (2, None, None)]) == 2
+    )
+    assert table("SELECT at, day FROM u ORDER BY k") == [(timestamp, timestamp.date()), (None, None)]

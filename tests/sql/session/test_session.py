@@ -1,4 +1,4 @@
-"""Transactions over statements, the catalog's version, parameters, streaming and bounds of memory."""
+"""Tests of sessions: transactions, the catalog version, parameters, streaming and memory limits."""
 
 import datetime as dt
 from decimal import Decimal
@@ -16,7 +16,7 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from argosy.txn.requests.read import ReadRequest
 
 
-def failed(run, text, parameters=()) -> str:
+def error_state(run, text, parameters=()) -> str:
     with pytest.raises(SqlError) as caught:
         run(text, parameters)
     return caught.value.state
@@ -28,7 +28,7 @@ def table(run):
     return run
 
 
-def test_a_transaction_is_seen_as_a_whole_or_not_at_all(table):
+def test_transaction_is_atomic_and_isolated(table):
     other = table.new_session()
     table("BEGIN")
     table("INSERT INTO t VALUES (1, 'a')")
@@ -43,16 +43,16 @@ def test_a_transaction_is_seen_as_a_whole_or_not_at_all(table):
     assert other("SELECT count(*) FROM t") == [(2,)]
 
 
-def test_a_statement_that_fails_leaves_the_transaction_as_it_was(table):
+def test_failed_statement_leaves_transaction_unchanged(table):
     table("BEGIN")
     table("INSERT INTO t VALUES (1, 'a')")
-    assert failed(table, "INSERT INTO t VALUES (2, 'b'), (1, 'c')") == "23505"
-    assert failed(table, "SELECT nope FROM t") == "42703"
+    assert error_state(table, "INSERT INTO t VALUES (2, 'b'), (1, 'c')") == "23505"
+    assert error_state(table, "SELECT nope FROM t") == "42703"
     table("COMMIT")
     assert table("SELECT * FROM t") == [(1, "a")]
 
 
-def test_of_two_that_write_what_the_other_read_one_is_aborted(table):
+def test_write_skew_aborts_one_transaction(table):
     other = table.new_session()
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
     for session in (table, other):
@@ -61,50 +61,50 @@ def test_of_two_that_write_what_the_other_read_one_is_aborted(table):
     table("UPDATE t SET v = 'off' WHERE k = 1")
     other("UPDATE t SET v = 'off' WHERE k = 2")
     table("COMMIT")
-    assert failed(other, "COMMIT") == "40001"
+    assert error_state(other, "COMMIT") == "40001"
     assert other.session.transaction is None
     assert table("SELECT k FROM t WHERE v = 'off'") == [(1,)]
 
 
-def test_begin_and_its_partners_are_told_apart(run):
-    assert failed(run, "COMMIT") == "25P01"
+def test_commit_without_begin_and_nested_begin_are_rejected(run):
+    assert error_state(run, "COMMIT") == "25P01"
     run("BEGIN")
-    assert failed(run, "BEGIN") == "25001"
+    assert error_state(run, "BEGIN") == "25001"
     run("ROLLBACK")
 
 
-def test_a_change_of_the_catalog_conflicts_with_a_statement_under_the_older_one(table):
+def test_schema_change_aborts_an_overlapping_transaction(table):
     other = table.new_session()
     other("BEGIN")
     other("INSERT INTO t VALUES (1, 'lost')")
     table("DROP TABLE t")
     table("CREATE TABLE t (k TEXT PRIMARY KEY)")
-    with pytest.raises(SqlError, match=r"40001 .* a table or an index was made or dropped by somebody else"):
+    with pytest.raises(SqlError, match=r"40001 .* a concurrent transaction changed the schema"):
         other("COMMIT")
     assert table("SELECT * FROM t") == []
 
 
-def test_a_catalog_that_was_taken_back_is_forgotten(run):
+def test_rolled_back_schema_is_not_cached(run):
     run("BEGIN")
     run("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     assert run("SELECT k FROM t") == []
     run("ROLLBACK")
-    assert failed(run, "SELECT k FROM t") == "42P01"
+    assert error_state(run, "SELECT k FROM t") == "42P01"
     run("CREATE TABLE t (k TEXT PRIMARY KEY)")
     run("INSERT INTO t VALUES ('x')")
     assert run("SELECT k FROM t") == [("x",)]
 
 
 @pytest.mark.parametrize("error", [Aborted, OutcomeUnknown, Unavailable])
-def test_a_commit_stands_although_what_it_dropped_cannot_be_removed_now(table, monkeypatch, error):
-    def fails(*_):
-        raise error("nobody answered")
+def test_drop_commits_even_if_cleanup_fails(table, monkeypatch, error):
+    def fail(*_):
+        raise error("no response")
         yield
 
     table("INSERT INTO t VALUES (1, 'a')")
     table("CREATE INDEX i ON t (v)")
-    with monkeypatch.context() as broken:
-        broken.setattr(KvDatabase, "scan", fails)
+    with monkeypatch.context() as patch:
+        patch.setattr(KvDatabase, "scan", fail)
         table("BEGIN")
         table("DROP INDEX i")
         table("INSERT INTO t VALUES (2, 'b')")
@@ -113,68 +113,68 @@ def test_a_commit_stands_although_what_it_dropped_cannot_be_removed_now(table, m
         table("DROP INDEX i")
     assert table("SELECT count(*) FROM t") == [(2,)]
     table("DROP TABLE t")
-    kept = [key for key, _ in table._run(table.engine.database.scan())]
-    assert kept == [VERSION_KEY, NEXT_ID_KEY], "whoever drops next removes what was left"
+    stored_keys = [key for key, _ in table._run(table.engine.database.scan())]
+    assert stored_keys == [VERSION_KEY, NEXT_ID_KEY], "the next DROP must delete the leftover data"
 
 
 @pytest.mark.parametrize("later", ["BEGIN; COMMIT", "INSERT INTO t VALUES (-1, 'z')"])
-def test_what_a_statement_would_have_left_to_be_done_is_forgotten_when_it_fails(table, monkeypatch, later):
-    def fails(body, seconds=None):
+def test_failed_statement_discards_its_follow_up_work(table, monkeypatch, later):
+    def fail(body, seconds=None):
         yield from body(table.engine.database.begin())
-        raise Aborted("others were faster")
+        raise Aborted("conflict with another transaction")
 
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 2)
     table.execute_many("INSERT INTO t VALUES (?, 'a')", [(k,) for k in range(5)])
-    with monkeypatch.context() as broken:
-        broken.setattr(table.engine.database, "run", fails)
-        assert failed(table, "CREATE INDEX i ON t (v)") == "40001"
+    with monkeypatch.context() as patch:
+        patch.setattr(table.engine.database, "run", fail)
+        assert error_state(table, "CREATE INDEX i ON t (v)") == "40001"
     for text in later.split("; "):
         table(text)
     assert table.verify_indexes("t") == {}
 
 
-def test_rows_of_a_dropped_table_are_removed(table, monkeypatch):
+def test_drop_table_deletes_its_rows_in_batches(table, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.table.PURGE_BATCH_ROWS", 2)
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd'), (5, 'e')")
     database = table.engine.database
 
-    def left():
+    def stored_rows():
         return table._run(database.scan(b"\x21"))
 
-    assert len(left()) == 5
-    starts, real = [], KvTransaction.scan_page
+    assert len(stored_rows()) == 5
+    starts, original = [], KvTransaction.scan_page
 
-    def page(self, start, *given):
+    def recording_scan_page(self, start, *args):
         starts.append(start)
-        return real(self, start, *given)
+        return original(self, start, *args)
 
-    monkeypatch.setattr(KvTransaction, "scan_page", page)
-    told = []
-    table.session.progress = lambda done, total: told.append((done, total))
+    monkeypatch.setattr(KvTransaction, "scan_page", recording_scan_page)
+    progress = []
+    table.session.progress = lambda done, total: progress.append((done, total))
     table("DROP TABLE t")
-    assert told == [(2, None), (4, None)]
+    assert progress == [(2, None), (4, None)]
     rows = [each for each in starts if each.startswith(b"\x21")]
-    assert left() == []
-    assert len(set(rows)) == len(rows) == 3, "what is deleted already is not walked over again"
+    assert stored_rows() == []
+    assert len(set(rows)) == len(rows) == 3, "each batch must resume after the rows that are already deleted"
     assert not [key for key, _ in table._run(database.scan()) if b"t" in key]
 
 
-def test_parameters_by_place_and_by_name(table):
+def test_positional_and_named_parameters(table):
     table("INSERT INTO t VALUES (?, ?)", (1, "a"))
     table("INSERT INTO t VALUES (:k, :v)", {"k": 2, "v": None})
     assert table("SELECT v FROM t WHERE k = ?", (1,)) == [("a",)]
     assert table("SELECT k FROM t WHERE k = :n OR v = :n || ''", {"n": 2}) == [(2,)]
     assert table("SELECT k FROM t WHERE k = ?", (None,)) == []
-    assert failed(table, "SELECT ?", ()) == "22023"
-    assert failed(table, "SELECT :a", {"b": 1}) == "22023"
-    assert failed(table, "SELECT ?", (object(),)) == "22023"
-    assert failed(table, "SELECT ?", (1 << 63,)) == "22003"
-    assert failed(table, "SELECT ?", (float("nan"),)) == "22003"
-    assert failed(table, "SELECT ?, :a", (1,)) == "42601"
+    assert error_state(table, "SELECT ?", ()) == "22023"
+    assert error_state(table, "SELECT :a", {"b": 1}) == "22023"
+    assert error_state(table, "SELECT ?", (object(),)) == "22023"
+    assert error_state(table, "SELECT ?", (1 << 63,)) == "22003"
+    assert error_state(table, "SELECT ?", (float("nan"),)) == "22003"
+    assert error_state(table, "SELECT ?, :a", (1,)) == "42601"
 
 
 @pytest.mark.parametrize(
-    ("text", "given", "found"),
+    ("text", "parameters", "expected"),
     [
         ("SELECT ? WHERE ? IN (SELECT ? UNION SELECT ?)", (1, 2, 3, 2), [(1,)]),
         ("SELECT position(? IN ?)", ("b", "ab"), [(2,)]),
@@ -184,20 +184,20 @@ def test_parameters_by_place_and_by_name(table):
         ("SELECT 1", {}, [(1,)]),
     ],
 )
-def test_parameters_are_counted_in_the_order_of_the_text(run, text, given, found):
-    assert run(text, given) == found
+def test_parameters_are_numbered_in_text_order(run, text, parameters, expected):
+    assert run(text, parameters) == expected
 
 
-def test_a_plan_is_made_for_the_types_of_its_parameters(table):
+def test_plan_depends_on_parameter_types(table):
     text = "SELECT ? + 1"
     assert table(text, (1,)) == [(2,)]
     assert table(text, (1.5,)) == [(2.5,)]
     assert table(text, (Decimal("1.5"),)) == [(Decimal("2.5"),)]
-    assert failed(table, text, ("1",)) == "42804"
+    assert error_state(table, text, ("1",)) == "42804"
     assert table("SELECT ? < DATE '2020-01-02'", ("2020-01-01",)) == [(True,)]
 
 
-def test_values_of_all_types_come_back(run):
+def test_values_of_all_types_round_trip(run):
     run(
         "CREATE TABLE t (k INTEGER PRIMARY KEY, r REAL, n NUMERIC(8, 2), s TEXT,"
         " b BLOB, o BOOLEAN, d DATE, m TIMESTAMP)"
@@ -217,15 +217,15 @@ def test_values_of_all_types_come_back(run):
     assert run("SELECT * FROM t") == [row, (2, *(None,) * 7)]
 
 
-def test_a_number_with_a_point_is_exact_beside_a_numeric(run):
+def test_decimal_number_is_exact_with_a_numeric_operand(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, n NUMERIC)")
     run("INSERT INTO t VALUES (1, ?), (2, 12345678901234567.89)", (9.99,))
     for condition in ("n = ?", "n IN (?, 5)", "n BETWEEN ? AND 10", "n + ? = 19.98"):
         assert run(f"SELECT k FROM t WHERE {condition}", (9.99,)) == [(1,)]
         assert run(f"SELECT k FROM t WHERE {condition.replace('?', '9.99')}") == [(1,)]
-    exactly = Decimal("12345678901234567.89")
+    exact = Decimal("12345678901234567.89")
     text = "SELECT coalesce(n, 0.5), greatest(?, n), CASE WHEN k = 1 THEN 0.0 ELSE n END FROM t WHERE k = 2"
-    assert run(text, (0.5,)) == [(exactly, exactly, exactly)]
+    assert run(text, (0.5,)) == [(exact, exact, exact)]
 
 
 def test_rows_stream_from_one_snapshot(table):
@@ -241,22 +241,22 @@ def test_rows_stream_from_one_snapshot(table):
     assert len(first) + len(rest) == 9_000
 
 
-def test_a_limit_reads_little(table, monkeypatch):
+def test_limit_reduces_the_scan_page_size(table, monkeypatch):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_500), tuple(range(1_500)))
     pages = []
-    real = scan.SpanScan.next
+    original = scan.SpanScan.next
 
-    def noted(self):
+    def recording_next(self):
         pages.append(self._page_size)
-        return real(self)
+        return original(self)
 
-    monkeypatch.setattr(scan.SpanScan, "next", noted)
+    monkeypatch.setattr(scan.SpanScan, "next", recording_next)
     assert table("SELECT k FROM t WHERE k >= 10 ORDER BY k LIMIT 3") == [(10,), (11,), (12,)]
     assert table("SELECT k FROM t ORDER BY k DESC LIMIT 2 OFFSET 1") == [(1498,), (1497,)]
     assert pages == [3, 3]
 
 
-def test_a_join_makes_few_pairs_at_once(table):
+def test_join_output_batches_are_bounded(table):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_100), tuple(range(1_100)))
     for text in ("t a, t b", "t a JOIN t b ON a.v = b.v", "t a LEFT JOIN t b ON a.v = b.v AND a.k >= 0"):
         lines = table(f"EXPLAIN ANALYZE SELECT a.k FROM {text} LIMIT 2")
@@ -274,16 +274,16 @@ def test_a_join_makes_few_pairs_at_once(table):
         "SELECT a.k FROM t a JOIN t b ON a.v = b.v AND a.k = b.k + 0",
     ],
 )
-def test_what_is_held_has_a_limit(table, monkeypatch, text):
+def test_operator_memory_is_limited(table, monkeypatch, text):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_000), tuple(range(1_000)))
     table(text)
     monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 50_000)
-    assert failed(table, text) == "53200"
+    assert error_state(table, text) == "53200"
     assert len(table("SELECT k FROM t")) == 1_000
     assert len(table("SELECT k FROM t ORDER BY v LIMIT 5")) == 5
 
 
-def test_plans_say_what_is_read(run):
+def test_explain_shows_access_paths(run):
     run("CREATE TABLE t (a INTEGER, b TEXT, c REAL, PRIMARY KEY (a, b))")
     run("CREATE TABLE u (k TEXT PRIMARY KEY, w INTEGER)")
     assert run.plan("SELECT c FROM t WHERE b = 'x' AND 1 + 1 = a")[-1] == (
@@ -308,11 +308,11 @@ def test_plans_say_what_is_read(run):
     ]
 
 
-def noted_reads(monkeypatch):
-    """The numbers of keys of all messages that read keys."""
+def record_reads(monkeypatch):
+    """Return a list that records the number of keys in each read request."""
     counts = []
-    for place in ((database, "ReadRequest"), (transaction, "ReadRequest")):
-        monkeypatch.setattr(*place, lambda keys, at: counts.append(len(keys)) or ReadRequest(keys, at))
+    for target in ((database, "ReadRequest"), (transaction, "ReadRequest")):
+        monkeypatch.setattr(*target, lambda keys, read_ts: counts.append(len(keys)) or ReadRequest(keys, read_ts))
     return counts
 
 
@@ -320,10 +320,10 @@ def noted_reads(monkeypatch):
     "text",
     ["SELECT v FROM t WHERE k = ?", "SELECT v || v FROM t WHERE k = ? ORDER BY v", "UPDATE t SET v = 'c' WHERE k = ?"],
 )
-def test_a_row_by_its_key_comes_along_with_the_catalogs_version(table, monkeypatch, text):
+def test_point_read_is_prefetched_with_the_catalog_version(table, monkeypatch, text):
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
     first = table(text, (1,))
-    counts = noted_reads(monkeypatch)
+    counts = record_reads(monkeypatch)
     assert table(text, (1,)) == first
     assert counts == [2]
     table("BEGIN")
@@ -333,62 +333,62 @@ def test_a_row_by_its_key_comes_along_with_the_catalogs_version(table, monkeypat
     assert counts == [2, 2, 2]
 
 
-def test_a_row_by_its_key_in_another_range_than_the_version_is_read_all_the_same(table, monkeypatch):
+def test_point_read_works_in_another_range_than_the_catalog(table, monkeypatch):
     table("INSERT INTO t VALUES (1, 'a')")
     text = "SELECT v FROM t WHERE k = ?"
     assert table(text, (1,)) == [("a",)]
-    monkeypatch.setattr(KvDatabase, "get_pair", lambda *_: nothing())
+    monkeypatch.setattr(KvDatabase, "get_pair", lambda *_: return_none())
     assert table(text, (1,)) == [("a",)]
     assert table(text, (2,)) == []
 
 
-def nothing():
+def return_none():
     return None
     yield
 
 
-def test_what_fails_for_a_row_by_its_key_fails_each_time(table):
+def test_point_read_error_is_raised_on_every_execution(table):
     table("INSERT INTO t VALUES (1, 'a'), (0, 'b')")
     text = "SELECT 1 / k FROM t WHERE k = ?"
     assert table(text, (1,)) == table(text, (1,)) == [(1,)]
     for _ in range(2):
-        assert failed(table, text, (0,)) == "22012"
+        assert error_state(table, text, (0,)) == "22012"
     table("BEGIN")
-    assert failed(table, text, (0,)) == "22012"
+    assert error_state(table, text, (0,)) == "22012"
     assert table(text, (1,)) == [(1,)]
     table("COMMIT")
 
 
-def test_only_a_single_whole_key_comes_along(run, monkeypatch):
+def test_only_a_single_complete_key_is_prefetched(run, monkeypatch):
     run("CREATE TABLE t (a INTEGER, b INTEGER, v TEXT, PRIMARY KEY (a, b))")
     run("INSERT INTO t VALUES (1, 1, 'a'), (1, 2, 'b')")
-    counts = noted_reads(monkeypatch)
+    counts = record_reads(monkeypatch)
     for _ in range(2):
         assert run("SELECT v FROM t WHERE a = ?", (1,)) == [("a",), ("b",)]
         assert run("SELECT v FROM t WHERE a = ? AND b IN (1, 2)", (1,)) == [("a",), ("b",)]
-    assert counts[-3:] == [1, 1, 2], "the version, the version, two rows"
+    assert counts[-3:] == [1, 1, 2], "expected the catalog version twice, and then two rows"
 
 
-def test_what_came_along_for_an_older_plan_is_not_taken_for_the_row(table):
+def test_row_prefetched_for_a_stale_plan_is_ignored(table):
     text, other = "SELECT v FROM t WHERE k = ?", table.new_session()
     other.engine = SqlEngine(table.engine.database.router)
     other.session = other.engine.session()
     table("INSERT INTO t VALUES (1, 'a')")
-    divided = "SELECT v FROM t WHERE k = 1 / ?"
-    assert table(text, (1,)) == table(divided, (1,)) == [("a",)]
+    division_query = "SELECT v FROM t WHERE k = 1 / ?"
+    assert table(text, (1,)) == table(division_query, (1,)) == [("a",)]
     other("DROP TABLE t")
     other("CREATE TABLE t (v TEXT, n INTEGER PRIMARY KEY, k INTEGER)")
-    assert table(divided, (0,)) == [], "no row, so nothing is divided"
+    assert table(division_query, (0,)) == [], "the table is empty, so the division must not be evaluated"
     other("INSERT INTO t VALUES ('b', 7, 1)")
     assert table(text, (1,)) == [("b",)]
     other("DROP TABLE t")
-    assert failed(table, text, (1,)) == "42P01"
+    assert error_state(table, text, (1,)) == "42P01"
 
 
-def test_a_key_that_cannot_be_told_ahead_fails_in_its_turn(table):
+def test_error_in_prefetch_key_is_deferred_to_execution(table):
     table("INSERT INTO t VALUES (1, 'a')")
     for text in ("SELECT v FROM t WHERE k = 1 / ?", "SELECT v FROM t WHERE k = ? - 1"):
         assert table(text, (1,)) == [("a",)][: text.count("/")]
-    assert failed(table, "SELECT v FROM t WHERE k = 1 / ?", (0,)) == "22012"
+    assert error_state(table, "SELECT v FROM t WHERE k = 1 / ?", (0,)) == "22012"
     table("CREATE TABLE u (k TEXT PRIMARY KEY, v TEXT)")
     assert [table("SELECT v FROM u WHERE k = ?", (text,)) for text in ("a", "b" * 1_000)] == [[], []]

@@ -1,6 +1,6 @@
-"""A shell on a node in this process whose input and output nobody looks at, and what its commands tell.
+"""Fixtures for a shell on an in-process node, with captured output.
 
-One node for all tests of a module; each test begins without tables.
+The tests of a module share one node, and each test starts without tables.
 """
 
 import io
@@ -16,7 +16,7 @@ from tests.sql.support.sync_session import SyncSession
 
 
 class ShellHarness(Shell):
-    """A shell, and what a test asks of it."""
+    """A shell with helper methods for tests."""
 
     def rows(self, text):
         with self.canceller.catch_interrupts():
@@ -24,7 +24,7 @@ class ShellHarness(Shell):
             return [row for batch in self.batches(result) for row in batch]
 
     def run_command(self, line):
-        """What a command tells on standard error; `ok` before it if it was carried out."""
+        """Run a command and return its standard error output, prefixed with `ok ` if it succeeded."""
         before = len(self.screen.err.getvalue())
         succeeded = self.try_execute(Statement(line, 1))
         return ("ok " if succeeded else "") + self.screen.err.getvalue()[before:]
@@ -38,7 +38,7 @@ def node(tmp_path_factory):
 
 @pytest.fixture
 def database(node):
-    """A database without tables."""
+    """Return a database without tables."""
     run = SyncSession(SqlEngine(node.router), node.runner.run)
     for (name,) in run("SHOW TABLES"):
         run(f'DROP TABLE "{name}"')
@@ -54,11 +54,11 @@ def shell(database):
 
 @pytest.fixture
 def load(shell, tmp_path):
-    """Import this text, and give what is told on standard error, `ok` before it if all is in."""
+    """Return a function that writes a file, imports it and returns the result of `run_command`."""
 
-    def carried_out(name, text, rest):
+    def import_file(name, text, arguments):
         path = tmp_path / name
         path.write_bytes(text if isinstance(text, bytes) else text.encode())
-        return shell.run_command(f".import '{path}' {rest}")
+        return shell.run_command(f".import '{path}' {arguments}")
 
-    return carried_out
+    return import_file

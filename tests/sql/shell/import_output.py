@@ -1,11 +1,11 @@
-"""What `.import` has told on standard error."""
+"""Helpers that parse the standard error output of `.import`."""
 
 
 def import_succeeded(stderr):
-    """Is all in?"""
+    """Return whether every row was imported."""
     return stderr.startswith("ok ")
 
 
 def rejected_lines(stderr):
-    """The lines of refused rows."""
-    return [int(line.split(":")[1]) for line in stderr.splitlines() if ": refused: " in line]
+    """Return the line numbers of the rejected rows."""
+    return [int(line.split(":")[1]) for line in stderr.splitlines() if ": rejected: " in line]

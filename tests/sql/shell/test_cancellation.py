@@ -1,4 +1,4 @@
-"""Ctrl-C ends a statement and not the shell; a commit under way comes to its end."""
+"""Tests that Ctrl-C cancels the statement without ending the shell, and lets a commit in progress finish."""
 
 import io
 import signal
@@ -11,86 +11,86 @@ from argosy.sql.shell.console.splitter import Statement
 from argosy.sql.shell.shell import Shell
 
 
-class Runner:
-    """Runs flows, and presses Ctrl-C at their first wait as often as is wanted."""
+class InterruptingRunner:
+    """A runner that raises SIGINT `presses` times when a coroutine first waits."""
 
     def __init__(self, runner):
         self._runner = runner
         self.presses = 0
 
     def run(self, coroutine):
-        return self._runner.run(self._pressed(coroutine))
+        return self._runner.run(self._with_interrupts(coroutine))
 
-    def _pressed(self, flow):
+    def _with_interrupts(self, coroutine):
         try:
-            wish = next(flow)
+            effect = next(coroutine)
             while True:
                 for _ in range(self.presses):
                     signal.raise_signal(signal.SIGINT)
                 self.presses = 0
-                wish = flow.send((yield wish))
+                effect = coroutine.send((yield effect))
         except StopIteration as end:
             return end.value
 
 
 @pytest.fixture
 def shell(database):
-    runner = Runner(database.runner)
-    made = Shell(SqlEngine(database.router), runner, Screen(io.StringIO(), io.StringIO(), interactive=False))
-    made.runner = runner
-    assert attempt(made, "CREATE TABLE t (k INTEGER PRIMARY KEY)")
-    return made
+    runner = InterruptingRunner(database.runner)
+    new_shell = Shell(SqlEngine(database.router), runner, Screen(io.StringIO(), io.StringIO(), interactive=False))
+    new_shell.runner = runner
+    assert execute_ok(new_shell, "CREATE TABLE t (k INTEGER PRIMARY KEY)")
+    return new_shell
 
 
-def attempt(shell, text):
+def execute_ok(shell, text):
     return shell.try_execute(Statement(text, 1))
 
 
-def test_a_statement_that_waits_is_given_up_and_nothing_of_it_has_happened(shell):
+def test_cancelled_statement_has_no_effect(shell):
     before = signal.getsignal(signal.SIGINT)
-    real = shell.session.execute
+    original = shell.session.execute
 
-    def pressed(text):
+    def interrupted(text):
         signal.raise_signal(signal.SIGINT)
-        return real(text)
+        return original(text)
 
-    shell.session.execute = pressed
-    assert not attempt(shell, "INSERT INTO t VALUES (1)")
+    shell.session.execute = interrupted
+    assert not execute_ok(shell, "INSERT INTO t VALUES (1)")
     assert "57014" in shell.screen.err.getvalue()
-    shell.session.execute = real
+    shell.session.execute = original
     assert signal.getsignal(signal.SIGINT) is before
-    assert attempt(shell, "SELECT count(*) FROM t")
+    assert execute_ok(shell, "SELECT count(*) FROM t")
     assert shell.screen.out.getvalue() == "0\n"
 
 
-def test_a_commit_under_way_is_not_given_up_at_the_first_ctrl_c(shell):
-    assert attempt(shell, "BEGIN") and attempt(shell, "INSERT INTO t VALUES (1)")
+def test_first_ctrl_c_does_not_cancel_a_commit(shell):
+    assert execute_ok(shell, "BEGIN") and execute_ok(shell, "INSERT INTO t VALUES (1)")
     shell.runner.presses = 1
-    assert attempt(shell, "COMMIT")
-    assert shell.canceller.interrupts == 1, "it was pressed"
-    assert attempt(shell, "SELECT count(*) FROM t")
+    assert execute_ok(shell, "COMMIT")
+    assert shell.canceller.interrupts == 1, "the interrupt must have been delivered"
+    assert execute_ok(shell, "SELECT count(*) FROM t")
     assert shell.screen.out.getvalue() == "1\n"
 
 
-def test_the_second_ctrl_c_gives_a_commit_up_and_its_outcome_is_not_known(shell):
-    assert attempt(shell, "BEGIN") and attempt(shell, "INSERT INTO t VALUES (1)")
+def test_second_ctrl_c_cancels_commit_with_unknown_outcome(shell):
+    assert execute_ok(shell, "BEGIN") and execute_ok(shell, "INSERT INTO t VALUES (1)")
     shell.runner.presses = 2
-    assert not attempt(shell, "COMMIT")
+    assert not execute_ok(shell, "COMMIT")
     assert "40003" in shell.screen.err.getvalue()
 
 
-def test_what_is_left_of_a_statement_of_several_transactions_is_told(shell):
+def test_cancelled_drop_reports_the_remaining_cleanup(shell):
     run = shell.engine.database.run
 
-    def pressed(body):
+    def interrupted(body):
         result = yield from run(body)
         signal.raise_signal(signal.SIGINT)
         return result
 
-    shell.engine.database.run = pressed
-    assert not attempt(shell, "DROP TABLE t")
-    told = shell.screen.err.getvalue()
-    assert "57014" in told and "its rows go at the next DROP" in told
+    shell.engine.database.run = interrupted
+    assert not execute_ok(shell, "DROP TABLE t")
+    stderr = shell.screen.err.getvalue()
+    assert "57014" in stderr and "the next DROP deletes its remaining rows" in stderr
     shell.engine.database.run = run
-    assert not attempt(shell, "SELECT k FROM t")
+    assert not execute_ok(shell, "SELECT k FROM t")
     assert "42P01" in shell.screen.err.getvalue()

@@ -1,11 +1,11 @@
-"""`.export`: what is in the file, that `.import` gives the same rows again, and what stays when it fails."""
+"""Tests of `.export`: file contents, round trips through `.import`, and failures."""
 
 import pytest
 
 from tests.sql.shell.import_output import import_succeeded
 
 COLUMNS = "k INTEGER PRIMARY KEY, r REAL, n NUMERIC, t TEXT, b BLOB, o BOOLEAN, d DATE, s TIMESTAMP"
-FILLED = r"""INSERT INTO a VALUES
+INSERT_ROWS = r"""INSERT INTO a VALUES
 (-9223372036854775808, 1e-300, CAST('12345678901234567890.10' AS NUMERIC), '', x'', TRUE, '0001-01-01',
  '0001-01-01 00:00:00'),
 (9223372036854775807, -0.1, 0, 'a,"b"', x'00ff27', FALSE, '9999-12-31', '2024-02-29 23:59:59.000001'),
@@ -18,26 +18,26 @@ FILLED = r"""INSERT INTO a VALUES
 @pytest.fixture
 def filled(shell):
     shell.rows(f"CREATE TABLE a ({COLUMNS})")
-    shell.rows(FILLED)
+    shell.rows(INSERT_ROWS)
     text = 'line\nbreak\r\nand \\ "" , \t;'
     shell.run(shell.session.execute("INSERT INTO a (k, t) VALUES (5, ?)", (text,)))
     return shell
 
 
-@pytest.mark.parametrize("ending", ["csv", "tsv", "json", "jsonl", "ndjson", "CSV"])
-def test_an_import_of_an_export_is_the_same(filled, tmp_path, ending):
-    path = tmp_path / f"with space.{ending}"
+@pytest.mark.parametrize("extension", ["csv", "tsv", "json", "jsonl", "ndjson", "CSV"])
+def test_export_and_import_round_trip(filled, tmp_path, extension):
+    path = tmp_path / f"with space.{extension}"
     filled.rows(f"CREATE TABLE b ({COLUMNS})")
     assert filled.run_command(f".export '{path}' a") == "ok "
     assert import_succeeded(filled.run_command(f".import '{path}' b"))
-    found, wanted = filled.rows("SELECT * FROM b ORDER BY k"), filled.rows("SELECT * FROM a ORDER BY k")
-    assert found == wanted and len(found) == 7
-    assert [list(map(type, row)) for row in found] == [list(map(type, row)) for row in wanted]
-    assert [str(row[2]) for row in found] == [str(row[2]) for row in wanted], "digits of NUMERIC"
+    actual, expected = filled.rows("SELECT * FROM b ORDER BY k"), filled.rows("SELECT * FROM a ORDER BY k")
+    assert actual == expected and len(actual) == 7
+    assert [list(map(type, row)) for row in actual] == [list(map(type, row)) for row in expected]
+    assert [str(row[2]) for row in actual] == [str(row[2]) for row in expected], "NUMERIC values must keep their digits"
 
 
 @pytest.mark.parametrize("column", ["a;b", "a\tb", "a,b", 'a"b', " a"])
-def test_a_name_with_what_stands_between_fields_is_one_name(filled, tmp_path, column):
+def test_column_name_with_a_delimiter_round_trips(filled, tmp_path, column):
     quoted = '"' + column.replace('"', '""') + '"'
     filled.rows(f"CREATE TABLE c ({quoted} INTEGER PRIMARY KEY)")
     filled.rows("INSERT INTO c VALUES (7)")
@@ -48,7 +48,7 @@ def test_a_name_with_what_stands_between_fields_is_one_name(filled, tmp_path, co
     ]
 
 
-def test_what_a_query_gives(filled, tmp_path):
+def test_query_result_can_be_exported(filled, tmp_path):
     path = tmp_path / "f.csv"
     filled.screen.interactive = True
     assert (
@@ -56,27 +56,27 @@ def test_what_a_query_gives(filled, tmp_path):
         == "ok "
     )
     assert path.read_text() == "k,text\n4,007\n3,NULL\n2,\n"
-    assert f"3 rows in {path}" in filled.screen.out.getvalue()
+    assert f"exported 3 rows to {path}" in filled.screen.out.getvalue()
     path = tmp_path / "f.md"
     assert filled.run_command(f".export {path} SELECT 1 AS one, 'a|b' AS two") == "ok "
     assert path.read_text() == "| one | two |\n| --- | --- |\n| 1 | a\\|b |\n"
 
 
-def test_a_file_stays_as_it_was_until_all_rows_are_there(filled, tmp_path):
+def test_failed_export_leaves_the_existing_file_unchanged(filled, tmp_path):
     path = tmp_path / "f.csv"
     path.write_text("before")
     path.chmod(0o640)
-    assert "is there already" in filled.run_command(f".export {path} a")
+    assert "already exists" in filled.run_command(f".export {path} a")
     assert "22012" in filled.run_command(f".export OVERWRITE {path} SELECT 1 / (k - 3) FROM a WHERE k > 0")
-    real = filled.batches
+    original = filled.batches
 
-    def broken(result):
-        yield next(real(result))
-        raise OSError("no more")
+    def failing_batches(result):
+        yield next(original(result))
+        raise OSError("write failed")
 
-    filled.batches = broken
-    assert "no more" in filled.run_command(f".export overwrite {path} a")
-    filled.batches = real
+    filled.batches = failing_batches
+    assert "write failed" in filled.run_command(f".export overwrite {path} a")
+    filled.batches = original
     assert path.read_text() == "before"
     assert [each.name for each in tmp_path.iterdir()] == ["f.csv"]
     assert filled.run_command(f".export OVERWRITE {path} SELECT 1 AS one") == "ok "
@@ -84,28 +84,28 @@ def test_a_file_stays_as_it_was_until_all_rows_are_there(filled, tmp_path):
     assert path.stat().st_mode & 0o777 == 0o640
 
 
-def test_a_link_is_followed(filled, tmp_path):
+def test_export_follows_a_symbolic_link(filled, tmp_path):
     (tmp_path / "link.csv").symlink_to(tmp_path / "f.csv")
     assert filled.run_command(f".export {tmp_path / 'link.csv'} SELECT 1 AS one") == "ok "
     assert (tmp_path / "f.csv").read_text() == "one\n1\n"
     assert (tmp_path / "link.csv").is_symlink()
 
 
-def test_what_cannot_be_exported(filled, tmp_path):
+def test_invalid_export_is_rejected(filled, tmp_path):
     path = tmp_path / "f.csv"
-    assert "what is to be exported" in filled.run_command(f".export {path}")
-    assert "ends with none of .csv" in filled.run_command(f".export {tmp_path / 'f.xls'} a")
+    assert ".export needs a file, and a table or query" in filled.run_command(f".export {path}")
+    assert "unsupported extension; use one of .csv" in filled.run_command(f".export {tmp_path / 'f.xls'} a")
     assert "only the rows of a table or a query" in filled.run_command(f".export {path} DELETE FROM a")
-    assert "two columns are called k" in filled.run_command(f".export {path} SELECT k, k FROM a")
+    assert "two columns are named k" in filled.run_command(f".export {path} SELECT k, k FROM a")
     assert "42P01" in filled.run_command(f".export {path} nope")
-    assert f"there is no directory {tmp_path}/nowhere\n" in filled.run_command(f".export {tmp_path}/nowhere/f.csv a")
+    assert f"directory {tmp_path}/nowhere does not exist\n" in filled.run_command(f".export {tmp_path}/nowhere/f.csv a")
     (tmp_path / "folder.csv").mkdir()
     assert "is a directory" in filled.run_command(f".export OVERWRITE {tmp_path / 'folder.csv'} a")
     assert len(filled.rows("SELECT k FROM a")) == 7
     assert not path.exists()
 
 
-def test_an_open_transaction_is_seen(filled, tmp_path):
+def test_export_sees_the_open_transaction(filled, tmp_path):
     filled.rows("BEGIN")
     filled.rows("DELETE FROM a WHERE k <> 1")
     assert filled.run_command(f".export {tmp_path / 'f.jsonl'} SELECT k FROM a") == "ok "

@@ -1,6 +1,7 @@
-"""A person at the prompt: what is typed, and what the terminal shows."""
+"""Tests of the interactive shell, which send keystrokes and check the terminal output."""
 
 import io
+import re
 
 import pytest
 from prompt_toolkit.completion import CompleteEvent
@@ -23,16 +24,16 @@ def shell(database, tmp_path, monkeypatch):
     return Shell(SqlEngine(database.router), database.runner, Screen(io.StringIO(), io.StringIO(), interactive=True))
 
 
-def typed(shell, text):
-    """What stands on the screen after this was typed, output and errors."""
+def type_input(shell, text):
+    """Type `text` at the prompt, and return everything written to standard output and standard error so far."""
     with create_pipe_input() as keys:
         keys.send_text(text)
         repl.run(shell, "welcome", input=keys, output=DummyOutput())
     return shell.screen.out.getvalue(), shell.screen.err.getvalue()
 
 
-def test_statements_of_several_lines_and_commands(shell):
-    out, err = typed(
+def test_multi_line_statements_and_meta_commands(shell):
+    out, err = type_input(
         shell,
         "CREATE TABLE t (k INTEGER PRIMARY KEY,\rv TEXT);\r"
         "CREATE INDEX i ON t (v);\rINSERT INTO t VALUES (1, 'a;b');\r\\di\r\\d t\r\\nodes\rSELECT v FROM t;\r\\q\r",
@@ -46,137 +47,143 @@ def test_statements_of_several_lines_and_commands(shell):
     assert lines[-1] == "a;b"
 
 
-def test_a_table_is_described_with_what_its_rows_are_held_to(shell):
-    out, _ = typed(shell, "CREATE TABLE t (k INTEGER PRIMARY KEY CONSTRAINT some CHECK (k > 1));\r\\d t\r\\q\r")
+def test_describe_table_lists_check_constraints(shell):
+    out, _ = type_input(shell, "CREATE TABLE t (k INTEGER PRIMARY KEY CONSTRAINT some CHECK (k > 1));\r\\d t\r\\q\r")
     assert out.splitlines()[-2:] == ["k\tINTEGER\t\t\tprimary 1", "some\t(k > 1)"]
 
 
-def test_a_tables_indexes_are_described(shell):
-    out, _ = typed(shell, "CREATE TABLE t (k INTEGER PRIMARY KEY, a TEXT UNIQUE);\r\\d t\r\\q\r")
+def test_describe_table_lists_indexes(shell):
+    out, _ = type_input(shell, "CREATE TABLE t (k INTEGER PRIMARY KEY, a TEXT UNIQUE);\r\\d t\r\\q\r")
     assert out.splitlines()[-1] == "t_a_key\ta\ttrue\tready"
 
 
 def test_every_function_is_listed_and_can_be_called(shell):
-    out, err = typed(shell, "\\df\r\\q\r")
+    out, err = type_input(shell, "\\df\r\\q\r")
     rows = [line.split("\t") for line in out.splitlines()[1:]]
     assert err == "" and ["round", "NUMERIC, INTEGER", "NUMERIC"] in rows and ["coalesce", "…", ""] in rows
-    assert "no function " not in typed(shell, "".join(f"SELECT {name}(1);\r" for name, *_ in rows) + "\\q\r")[1]
+    _, err = type_input(shell, "".join(f"SELECT {name}(1);\r" for name, *_ in rows) + "\\q\r")
+    # A signature mismatch reads "function f(INTEGER) does not exist" and is expected. An unknown name is not.
+    assert not re.search(r"function [^\s(]+ does not exist", err)
 
 
-def test_words_that_other_shells_know(shell):
-    out, err = typed(shell, ".tables\r\\dq\rhelp\rExit;\rSELECT 1;\r")
-    assert "HINT: \\dt\n" in err and "HINT: \\q\n" in err  # what can be typed as it stands
+def test_commands_of_other_shells_work_or_get_a_hint(shell):
+    out, err = type_input(shell, ".tables\r\\dq\rhelp\rExit;\rSELECT 1;\r")
+    assert (
+        "HINT: try \\dt\n" in err and "HINT: try \\q\n" in err
+    )  # Each hint names a command that can be typed as it is.
     assert out.splitlines()[1].startswith("A statement ends with") and out.splitlines()[-1] != "1"
 
 
-def test_the_help_fits_the_terminal_whose_pager_cuts_long_lines(shell, monkeypatch):
+def test_help_fits_the_terminal_width(shell, monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
-    out, _ = typed(shell, "\\?\r\\q\r")
+    out, _ = type_input(shell, "\\?\r\\q\r")
     assert max(map(len, out.splitlines())) <= 80
-    assert "and then the exit status is 1." in " ".join(out.split())
+    assert "The exit status is then 1." in " ".join(out.split())
 
 
-def test_a_command_within_a_statement_has_a_hint(shell):
-    _, err = typed(shell, "SELECT 1\r\\d t\r;\r\\q\r")
-    assert "ERROR 42601" in err and "HINT: a command stands between statements" in err
+def test_meta_command_inside_a_statement_gets_a_hint(shell):
+    _, err = type_input(shell, "SELECT 1\r\\d t\r;\r\\q\r")
+    assert "ERROR 42601" in err and "HINT: a command cannot be inside a statement" in err
 
 
-def test_lines_go_back_to_the_form_that_was_set(shell):
-    typed(shell, ".mode csv\r\\x\r\\q\r")
+def test_expanded_toggle_restores_the_previous_output_format(shell):
+    type_input(shell, ".mode csv\r\\x\r\\q\r")
     assert shell.mode == "line"
     shell.quit_requested = False
-    typed(shell, "\\x\r\\q\r")
+    type_input(shell, "\\x\r\\q\r")
     assert shell.mode == "csv"
 
 
-def test_an_error_is_told_and_the_shell_goes_on(shell):
-    out, err = typed(shell, "SELECT nope;\r\\nope\r\\d nope\rSELECT 1 AS one;\r\x04")
+def test_shell_continues_after_an_error(shell):
+    out, err = type_input(shell, "SELECT nope;\r\\nope\r\\d nope\rSELECT 1 AS one;\r\x04")
     assert "ERROR 42703" in err and "LINE 1: SELECT nope" in err
-    assert "there is no command \\nope" in err and "there is no table nope" in err
+    assert "unknown command \\nope" in err and "table nope does not exist" in err
     assert out.splitlines()[-1] == "1"
 
 
-def test_who_pastes_statements_hears_that_an_error_ends_them(shell):
+def test_error_in_pasted_input_skips_the_remaining_statements(shell):
     pasted = "\x1b[200~SELECT 1 AS one;\nSELECT nope;\nSELECT 2 AS two;\x1b[201~"
-    out, err = typed(shell, f"{pasted}\rSELECT nope;\r\x04")
+    out, err = type_input(shell, f"{pasted}\rSELECT nope;\r\x04")
     assert out.splitlines() == ["welcome", "1"]
     assert err.count("ERROR 42703") == 2
-    assert err.count("What stands behind it is not carried out.\n") == 1
+    assert err.count("The remaining statements were not run.\n") == 1
 
 
-def test_commands_may_stand_between_pasted_statements(shell):
+def test_pasted_input_may_mix_statements_and_meta_commands(shell):
     pasted = "\x1b[200~.mode json\nSELECT 1 AS one; -- so\u2028.so\n\\x\nSELECT 2 AS two;\n.mode csv\x1b[201~"
-    out, err = typed(shell, f"{pasted}\r\x04")
+    out, err = type_input(shell, f"{pasted}\r\x04")
     assert err == "" and '{"one": 1}' in out and "two | 2" in out and shell.mode == "csv"
 
 
-def test_ctrl_c_gives_up_what_is_typed_and_an_open_transaction_is_rolled_back(shell):
-    out, err = typed(shell, "SELECT 'never\r\x03CREATE TABLE t (k INTEGER PRIMARY KEY);\rBEGIN;\rDELETE FROM t;\r\x04")
+def test_ctrl_c_discards_input_and_exit_rolls_back(shell):
+    out, err = type_input(
+        shell, "SELECT 'never\r\x03CREATE TABLE t (k INTEGER PRIMARY KEY);\rBEGIN;\rDELETE FROM t;\r\x04"
+    )
     assert "never" not in out
     assert "rolled back" in err
 
 
-def test_the_history_is_kept_for_this_user_only(shell, tmp_path):
-    typed(shell, "SELECT 41 + 1;\r\x04")
+def test_history_file_is_private_to_the_user(shell, tmp_path):
+    type_input(shell, "SELECT 41 + 1;\r\x04")
     path = tmp_path / "state/argosy/sql-history"
     assert "SELECT 41 + 1" in path.read_text()
     assert path.stat().st_mode & 0o777 == 0o600
 
 
-def test_a_history_that_cannot_be_kept_is_told(shell, tmp_path):
+def test_unwritable_history_is_reported(shell, tmp_path):
     (tmp_path / "state").write_text("a file")
-    out, err = typed(shell, "SELECT 42;\r\x04")
-    assert "is not kept" in err
+    out, err = type_input(shell, "SELECT 42;\r\x04")
+    assert "history will not be saved" in err
     assert "42" in out
 
 
-def test_a_bar_shows_how_far_an_index_is(shell, monkeypatch):
+def test_index_build_shows_a_progress_bar(shell, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 2)
     monkeypatch.setattr(shell.screen.err, "isatty", lambda: True, raising=False)
-    shown = []
-    monkeypatch.setattr(progress.ProgressBar, "update", lambda self, done, what: shown.append(what))
-    _, err = typed(
+    labels = []
+    monkeypatch.setattr(progress.ProgressBar, "update", lambda self, done, label: labels.append(label))
+    _, err = type_input(
         shell, "CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT);\rINSERT INTO t VALUES (1, 'a'), (2, 'b');\r\x04"
     )
-    assert "CREATE" not in err, "a statement that is soon over has no bar"
-    _, err = typed(shell, "INSERT INTO t VALUES (3, 'c'), (4, 'd'), (5, 'e');\rCREATE INDEX i ON t (v);\r\x04")
-    assert shown == ["4 rows", "5 rows"] and "CREATE INDEX" in err
+    assert "CREATE" not in err, "a quick statement must not show a progress bar"
+    _, err = type_input(shell, "INSERT INTO t VALUES (3, 'c'), (4, 'd'), (5, 'e');\rCREATE INDEX i ON t (v);\r\x04")
+    assert labels == ["4 rows", "5 rows"] and "CREATE INDEX" in err
 
 
-def offered(shell, text):
-    words = SqlCompleter(shell.catalog)
-    return [each.text for each in words.get_completions(Document(text), CompleteEvent())]
+def completions(shell, text):
+    completer = SqlCompleter(shell.catalog)
+    return [each.text for each in completer.get_completions(Document(text), CompleteEvent())]
 
 
-def test_words_are_completed(shell):
-    typed(shell, "CREATE TABLE fruit (name TEXT PRIMARY KEY, price REAL);\r\x04")
+def test_keywords_tables_and_columns_are_completed(shell):
+    type_input(shell, "CREATE TABLE fruit (name TEXT PRIMARY KEY, price REAL);\r\x04")
     shell.catalog.refresh()
-    assert offered(shell, "SELECT * FROM fr")[0] == "fruit"
-    assert offered(shell, "SELECT fruit.") == ["name", "price"]
-    assert offered(shell, "SELECT 1 FROM x, fruit AS f WHERE F.") == ["name", "price"]
-    assert offered(shell, "SELECT 1 FROM fruit f WHERE g.") == []
-    assert offered(shell, "SEL") == ["SELECT"] and offered(shell, "sel") == ["select"]
-    assert offered(shell, "SELECT * FROM fruit WHERE pri")[0] == "price"
-    assert offered(shell, "\\d fr") == ["fruit"] and offered(shell, ".mode cs") == ["csv"]
-    assert "\\dt" in offered(shell, "\\d") and offered(shell, "SELECT ") == []
+    assert completions(shell, "SELECT * FROM fr")[0] == "fruit"
+    assert completions(shell, "SELECT fruit.") == ["name", "price"]
+    assert completions(shell, "SELECT 1 FROM x, fruit AS f WHERE F.") == ["name", "price"]
+    assert completions(shell, "SELECT 1 FROM fruit f WHERE g.") == []
+    assert completions(shell, "SEL") == ["SELECT"] and completions(shell, "sel") == ["select"]
+    assert completions(shell, "SELECT * FROM fruit WHERE pri")[0] == "price"
+    assert completions(shell, "\\d fr") == ["fruit"] and completions(shell, ".mode cs") == ["csv"]
+    assert "\\dt" in completions(shell, "\\d") and completions(shell, "SELECT ") == []
 
 
-def test_files_tables_and_what_may_follow_them_are_completed(shell, tmp_path):
-    typed(shell, "CREATE TABLE fruit (name TEXT PRIMARY KEY, price REAL);\r\x04")
+def test_meta_command_arguments_are_completed(shell, tmp_path):
+    type_input(shell, "CREATE TABLE fruit (name TEXT PRIMARY KEY, price REAL);\r\x04")
     shell.catalog.refresh()
     (tmp_path / "fruit.csv").write_text("name\n")
     for command in ("\\i", ".import", ".export", ".export OVERWRITE"):
-        assert offered(shell, f"{command} {tmp_path}/fru") == ["it.csv"]
-    assert offered(shell, f".import {tmp_path}/fruit.csv fr") == ["fruit", "FROM LINE "]
-    assert offered(shell, f".import {tmp_path}/fruit.csv fruit PRI") == ["PRIMARY KEY ("]
-    assert offered(shell, f".export {tmp_path}/fruit.csv SELECT pri")[0] == "price"
-    assert ".import" in offered(shell, ".") and ".export" in offered(shell, ".ex")
+        assert completions(shell, f"{command} {tmp_path}/fru") == ["it.csv"]
+    assert completions(shell, f".import {tmp_path}/fruit.csv fr") == ["fruit", "FROM LINE "]
+    assert completions(shell, f".import {tmp_path}/fruit.csv fruit PRI") == ["PRIMARY KEY ("]
+    assert completions(shell, f".export {tmp_path}/fruit.csv SELECT pri")[0] == "price"
+    assert ".import" in completions(shell, ".") and ".export" in completions(shell, ".ex")
 
 
-def test_a_history_on_a_full_disk_ends_nothing(shell, monkeypatch):
-    def full(self, string):
+def test_full_disk_for_history_does_not_end_the_shell(shell, monkeypatch):
+    def fail_disk_full(self, string):
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(repl.FileHistory, "store_string", full)
-    out, err = typed(shell, "SELECT 42;\r\x04")
+    monkeypatch.setattr(repl.FileHistory, "store_string", fail_disk_full)
+    out, err = type_input(shell, "SELECT 42;\r\x04")
     assert out.splitlines()[-1] == "42" and err == ""

@@ -1,4 +1,4 @@
-"""Where statements end, whatever quotes and comments hold."""
+"""Tests of splitting input into statements, in the presence of quotes and comments."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from argosy.sql.shell.console.splitter import StatementSplitter, is_command, is_
 
 
 @pytest.mark.parametrize(
-    ("lines", "found"),
+    ("lines", "expected"),
     [
         (["SELECT 1; SELECT 2;\n"], [("SELECT 1", 1), ("SELECT 2", 1)]),
         (["-- ; no\n", "SELECT ';', \"a;b\"\n", "FROM t /* ; /* ; */ ; */;\n"], [(None, 1)]),
@@ -19,15 +19,15 @@ from argosy.sql.shell.console.splitter import StatementSplitter, is_command, is_
         ),
     ],
 )
-def test_statements_end_at_a_semicolon_outside_of_quotes_and_comments(lines, found):
-    scanner = StatementSplitter()
-    made = [each for line in lines for each in scanner.feed(line)] + scanner.flush()
-    assert [each.line for each in made] == [line for _, line in found]
-    assert all(text is None or each.text == text for each, (text, _) in zip(made, found, strict=True))
+def test_statement_ends_at_semicolon_outside_quotes_and_comments(lines, expected):
+    splitter = StatementSplitter()
+    statements = [each for line in lines for each in splitter.feed(line)] + splitter.flush()
+    assert [each.line for each in statements] == [line for _, line in expected]
+    assert all(text is None or each.text == text for each, (text, _) in zip(statements, expected, strict=True))
 
 
-def test_what_is_finished_and_what_is_a_command():
+def test_complete_statements_and_meta_commands_are_recognized():
     assert is_complete("SELECT 1;") and is_complete("SELECT 1; -- so") and not is_complete("SELECT 1")
-    assert is_complete("SELECT 1 -- it\u2028's\n;")  # only a line break ends a comment
+    assert is_complete("SELECT 1 -- it\u2028's\n;")  # Only a newline ends a comment.
     assert not is_complete("SELECT ';") and not is_complete("SELECT 1 /* ;")
     assert is_command("\\d t") and is_command(".mode csv") and not is_command(".5") and not is_command("SELECT")

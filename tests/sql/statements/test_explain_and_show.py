@@ -1,4 +1,4 @@
-"""EXPLAIN with ranges, EXPLAIN ANALYZE, and SHOW: what a person is told of plans, nodes and ranges."""
+"""Tests of EXPLAIN with its range annotations, of EXPLAIN ANALYZE, and of SHOW."""
 
 import re
 
@@ -19,27 +19,27 @@ def filled(run):
     return run
 
 
-def plan(run, text, *given):
-    return [line for (line,) in run(text, given)]
+def plan(run, text, *parameters):
+    return [line for (line,) in run(text, parameters)]
 
 
-def test_each_scan_says_through_which_range_it_goes(filled):
+def test_explain_lists_the_ranges_of_each_scan(filled):
     assert plan(filled, "EXPLAIN SELECT v FROM t WHERE k > 1")[-1].endswith("(range 1)")
     assert plan(filled, "EXPLAIN SELECT v FROM t WHERE k = ?", 7)[-1].endswith("(range 1)")
     assert plan(filled, "EXPLAIN SELECT v FROM t WHERE k = NULL + 1")[-1].endswith("(no range)")
 
 
-def test_a_span_that_rows_or_answers_decide_is_in_some_of_the_tables_ranges(filled):
+def test_span_known_only_at_run_time_lists_possible_ranges(filled):
     lines = plan(
         filled, "EXPLAIN SELECT (SELECT s FROM t AS u WHERE u.k = t.v) FROM t WHERE k > (SELECT min(v) FROM t)"
     )
     (inner,) = [line for line in lines if "get t as u" in line]
     assert inner.endswith("get t as u [k = outer t.v] few: 2 columns s  (some of range 1)")
-    (asked,) = [line for line in lines if "scan t by index by_v alone [all]" in line or "scan t [all]" in line]
-    assert asked.endswith("(range 1)")
+    (uncorrelated,) = [line for line in lines if "scan t by index by_v alone [all]" in line or "scan t [all]" in line]
+    assert uncorrelated.endswith("(range 1)")
 
 
-def test_a_plan_is_told_without_parameters(filled):
+def test_explain_needs_no_parameter_values(filled):
     assert plan(filled, "EXPLAIN SELECT v FROM t WHERE k = ? AND v > ?")[-1].endswith("(some of range 1)")
     line = plan(filled, "EXPLAIN DELETE FROM t WHERE v BETWEEN :low AND :high")[-1]
     assert line == "    scan t by index by_v alone [v >= ?1 and v <= ?2] columns k, v  (some of range 1)"
@@ -48,12 +48,12 @@ def test_a_plan_is_told_without_parameters(filled):
             filled(text)
 
 
-def test_a_table_in_several_ranges(tmp_path):
+def test_explain_and_show_list_all_ranges_of_split_table(tmp_path):
     with open_session(tmp_path / "node") as run:
         run("CREATE TABLE t (k INTEGER PRIMARY KEY)")
         run("INSERT INTO t VALUES (1), (2), (3)")
         table = run.engine.schemas.latest.tables["t"]
-        run.control(AdminSplit(SQL_SPACE + table.prefix + encode_value(2)))
+        run.call_pd(AdminSplit(SQL_SPACE + table.prefix + encode_value(2)))
         (line,) = [each for each in plan(run, "EXPLAIN SELECT k FROM t") if "scan" in each]
         assert re.search(r"\(2 ranges: \d+, \d+\)$", line)
         rows = run("SHOW RANGES FROM TABLE t")
@@ -70,7 +70,7 @@ def test_a_table_in_several_ranges(tmp_path):
         assert re.search(r"\(some of 2 ranges: \d+, \d+\)$", line)
 
 
-def test_analyze_carries_a_query_out_and_tells_rows_and_times_of_each_part(filled):
+def test_explain_analyze_reports_rows_and_time_per_operator(filled):
     lines = plan(filled, "EXPLAIN ANALYZE SELECT a.s, b.s FROM t AS a JOIN t AS b ON a.s = b.s WHERE a.k > 1")
     for line in lines[:-1]:
         assert re.search(r"rows \d in 1 batch, \d+\.\d ms\)$", line), line
@@ -79,7 +79,7 @@ def test_analyze_carries_a_query_out_and_tells_rows_and_times_of_each_part(fille
     assert re.fullmatch(r"gave 3 rows in \d+\.\d ms, without the commit", lines[-1])
 
 
-def test_analyze_tells_how_often_a_part_was_begun_and_nothing_of_rows_that_a_join_fetches(filled):
+def test_explain_analyze_counts_restarts_and_omits_join_lookups(filled):
     lines = plan(filled, "EXPLAIN ANALYZE SELECT (SELECT max(u.v) FROM t AS u WHERE u.k < t.k) FROM t WHERE k < 4")
     (inner,) = [line for line in lines if "scan t as u" in line]
     assert "rows 3 in 3 batches, 3 times" in inner
@@ -87,7 +87,7 @@ def test_analyze_tells_how_often_a_part_was_begun_and_nothing_of_rows_that_a_joi
     assert any(line.endswith("(some of range 1)") for line in lines)
 
 
-def test_analyze_really_writes_and_explain_alone_does_not(filled):
+def test_explain_analyze_writes_and_plain_explain_does_not(filled):
     plan(filled, "EXPLAIN DELETE FROM t")
     assert len(filled("SELECT * FROM t")) == 4
     lines = plan(filled, "EXPLAIN ANALYZE DELETE FROM t WHERE v > ?", 15)
@@ -112,14 +112,14 @@ def test_analyze_really_writes_and_explain_alone_does_not(filled):
         ("EXPLAIN ANALYZE COMMIT", "0A000", None),
     ],
 )
-def test_what_is_not_shown_is_refused_with_its_place(run, text, state, column):
+def test_invalid_show_or_explain_is_rejected_with_position(run, text, state, column):
     with pytest.raises(SqlError) as caught:
         run(text)
     assert caught.value.state == state
     assert (caught.value.position or (1, None))[1] == column
 
 
-def test_show_nodes_and_ranges_have_columns_like_any_query(filled):
+def test_show_statements_return_ordinary_rows(filled):
     ((node, _, state, *_),) = filled("SHOW NODES")
     assert (node, state) == (1, "up")
     assert filled("SHOW TABLES") == [("t",)]

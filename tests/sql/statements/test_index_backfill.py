@@ -1,4 +1,4 @@
-"""An index on a filled table: built in portions, beside other sessions' writes, cut off and gone on with."""
+"""Tests of index backfill: batching, concurrent writes, and resuming after an interruption."""
 
 from random import Random
 
@@ -11,137 +11,140 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 
-class CutOff(Exception):
+class Interrupted(Exception):
     pass
 
 
-def failed(run, text) -> str:
+def error_state(run, text) -> str:
     with pytest.raises(SqlError) as caught:
         run(text)
     return caught.value.state
 
 
 def building(run) -> list[bool]:
-    def look(transaction):
+    def read_flags(transaction):
         schema = yield from run.engine.schemas.current(transaction)
         table = yield from schema.table(transaction, "t")
         return [each.building for each in table.indexes]
 
-    return run._run(run.engine.database.run(look))
+    return run._run(run.engine.database.run(read_flags))
 
 
 @pytest.fixture
 def table(run, monkeypatch):
-    """A table of fifty rows, which are filled in by seven."""
+    """Create a table of 50 rows, and set the backfill batch size to 7."""
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 7)
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER, b TEXT)")
     run.execute_many("INSERT INTO t VALUES (?, ?, 'x')", [(k, k * 10) for k in range(50)])
     return run
 
 
-def cut_off(run, text):
+def interrupt_backfill(run, text):
     def stop(done, total):
-        raise CutOff
+        raise Interrupted
 
     run.session.progress = stop
-    with pytest.raises(CutOff):
+    with pytest.raises(Interrupted):
         run(text)
     run.session.progress = lambda done, total: None
 
 
 @pytest.mark.parametrize("unique", ["", "UNIQUE "])
-def test_an_index_is_filled_in_portions(table, unique):
-    told = []
-    table.session.progress = lambda done, total: told.append((done, total))
+def test_index_is_backfilled_in_batches(table, unique):
+    progress = []
+    table.session.progress = lambda done, total: progress.append((done, total))
     table(f"CREATE {unique}INDEX i ON t (a)")
-    assert told == [(done, None) for done in range(14, 50, 7)] + [(50, 50)]
+    assert progress == [(done, None) for done in range(14, 50, 7)] + [(50, 50)]
     assert table.verify_indexes("t") == {"i": 50}
     assert building(table) == [False]
 
 
-def test_a_small_table_has_its_index_at_once_also_in_a_transaction(table):
+def test_small_table_can_be_indexed_inside_a_transaction(table):
     table("BEGIN")
     table("DELETE FROM t WHERE k >= 6")
     table("CREATE UNIQUE INDEX i ON t (b, a)")
-    assert failed(table, "CREATE UNIQUE INDEX j ON t (b)") == "23505"
+    assert error_state(table, "CREATE UNIQUE INDEX j ON t (b)") == "23505"
     table("COMMIT")
     assert table.verify_indexes("t") == {"i": 6}
 
 
-def test_a_large_table_has_none_within_a_transaction(table):
+def test_large_table_cannot_be_indexed_inside_a_transaction(table):
     table("BEGIN")
-    assert failed(table, "CREATE INDEX i ON t (a)") == "25001"
+    assert error_state(table, "CREATE INDEX i ON t (a)") == "25001"
     table("COMMIT")
     assert table.verify_indexes("t") == {}
-    cut_off(table, "CREATE INDEX i ON t (a)")
+    interrupt_backfill(table, "CREATE INDEX i ON t (a)")
     table("BEGIN")
-    assert failed(table, "CREATE INDEX i ON t (a)") == "25001"
+    assert error_state(table, "CREATE INDEX i ON t (a)") == "25001"
     table("ROLLBACK")
 
 
-def test_large_rows_are_fewer_in_a_portion(run):
+def test_large_rows_make_batches_smaller(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, b TEXT)")
     run.execute_many("INSERT INTO t VALUES (?, ?)", [(k, "x" * 400_000) for k in range(7)])
-    told = []
-    run.session.progress = lambda done, total: told.append((done, total))
+    progress = []
+    run.session.progress = lambda done, total: progress.append((done, total))
     run("CREATE INDEX i ON t (k)")
-    assert told == [(6, None), (7, 7)]
+    assert progress == [(6, None), (7, 7)]
     run("BEGIN")
     run("CREATE INDEX j ON t (k)")
     run("COMMIT")
     assert run.verify_indexes("t") == {"i": 7, "j": 7}
-    told.clear()
+    progress.clear()
     run("DROP TABLE t")
-    assert (3, None) in told
+    assert (3, None) in progress
 
 
-def test_an_index_is_built_on_rows_that_others_write_to_all_the_time(table, monkeypatch):
-    database, page = table.engine.database, KvTransaction.scan_page
+def test_backfill_completes_under_constant_write_contention(table, monkeypatch):
+    database, original = table.engine.database, KvTransaction.scan_page
 
-    def busy(self, *given):
-        """Whoever reads more than two rows at once comes too late with them."""
-        found = yield from page(self, *given)
-        if len(found.rows) > 2:
-            yield from database.put(*found.rows[0])
-            yield from database.get(VERSION_KEY)  # as every statement does, so that nothing new can stand before it
-        return found
+    def contended_scan_page(self, *args):
+        """Scan a page, and cause a conflict if it has more than two rows."""
+        result = yield from original(self, *args)
+        if len(result.rows) > 2:
+            yield from database.put(*result.rows[0])
+            # Every statement reads this key, so the backfill cannot commit a new version before the write.
+            yield from database.get(VERSION_KEY)
+        return result
 
-    with monkeypatch.context() as busily:
-        busily.setattr(KvTransaction, "scan_page", busy)
+    with monkeypatch.context() as patch:
+        patch.setattr(KvTransaction, "scan_page", contended_scan_page)
         table("CREATE INDEX i ON t (a)")
     assert table.verify_indexes("t") == {"i": 50}
 
 
-def test_a_build_that_was_cut_off_goes_on_or_is_dropped(table):
-    cut_off(table, "CREATE INDEX i ON t (a)")
+def test_interrupted_backfill_can_be_resumed_or_dropped(table):
+    interrupt_backfill(table, "CREATE INDEX i ON t (a)")
     assert building(table) == [True]
-    assert failed(table, "CREATE INDEX i ON t (b)") == "42P07"
-    assert failed(table, "CREATE UNIQUE INDEX i ON t (a)") == "42P07"
+    assert error_state(table, "CREATE INDEX i ON t (b)") == "42P07"
+    assert error_state(table, "CREATE UNIQUE INDEX i ON t (a)") == "42P07"
     table("UPDATE t SET a = a + 1")
     table("DELETE FROM t WHERE k IN (3, 20, 40)")
     table("INSERT INTO t VALUES (60, 1, 'y'), (-1, 2, 'z')")
-    told = []
-    table.session.progress = lambda done, total: told.append(done)
+    progress = []
+    table.session.progress = lambda done, total: progress.append(done)
     table("CREATE INDEX IF NOT EXISTS i ON t (a)")
-    assert told[0] == 21
+    assert progress[0] == 21
     assert building(table) == [False]
     assert table.verify_indexes("t") == {"i": 49}
-    assert failed(table, "CREATE INDEX i ON t (a)") == "42P07"
-    cut_off(table, "CREATE INDEX j ON t (b)")
+    assert error_state(table, "CREATE INDEX i ON t (a)") == "42P07"
+    interrupt_backfill(table, "CREATE INDEX j ON t (b)")
     table("DROP INDEX j")
     table("CREATE INDEX j ON t (b)")
     assert table.verify_indexes("t") == {"i": 49, "j": 49}
 
 
 @pytest.mark.parametrize("error", [Aborted, OutcomeUnknown, Unavailable])
-def test_a_portion_that_fails_leaves_an_index_to_be_gone_on_with(table, monkeypatch, error):
-    def fails(*_):
-        raise error("nobody answered")
+def test_failed_batch_leaves_a_resumable_index(table, monkeypatch, error):
+    def fail(*_):
+        raise error("no response")
         yield
 
-    with monkeypatch.context() as broken:
-        table.session.progress = lambda done, _: done > 20 and broken.setattr(table.engine.database, "run", fails)
-        with pytest.raises(SqlError, match=r"55000 .* built in part, .* nobody answered; the same CREATE INDEX"):
+    with monkeypatch.context() as patch:
+        table.session.progress = lambda done, _: done > 20 and patch.setattr(table.engine.database, "run", fail)
+        with pytest.raises(
+            SqlError, match=r"55000 .* index i was interrupted, .* no response; repeat the same CREATE INDEX"
+        ):
             table("CREATE INDEX i ON t (a)")
     table.session.progress = lambda done, _: None
     assert building(table) == [True]
@@ -150,37 +153,37 @@ def test_a_portion_that_fails_leaves_an_index_to_be_gone_on_with(table, monkeypa
     assert table.verify_indexes("t") == {"i": 50}
 
 
-def test_nothing_is_left_of_a_table_that_was_dropped_while_an_index_was_built(table):
-    cut_off(table, "CREATE INDEX i ON t (a)")
+def test_drop_table_during_backfill_leaves_no_data(table):
+    interrupt_backfill(table, "CREATE INDEX i ON t (a)")
     table("DROP TABLE t")
-    kept = [key for key, _ in table._run(table.engine.database.scan())]
-    assert kept == [VERSION_KEY, NEXT_ID_KEY]
+    stored_keys = [key for key, _ in table._run(table.engine.database.scan())]
+    assert stored_keys == [VERSION_KEY, NEXT_ID_KEY]
 
 
-@pytest.mark.parametrize("twin", [1, 30, 49])
-def test_a_value_that_is_there_twice_is_told_and_the_index_removed(table, twin):
-    table("UPDATE t SET a = 0 WHERE k = ?", (twin,))
-    assert failed(table, "CREATE UNIQUE INDEX i ON t (a)") == "23505"
+@pytest.mark.parametrize("duplicate_row", [1, 30, 49])
+def test_duplicate_value_fails_backfill_and_drops_the_index(table, duplicate_row):
+    table("UPDATE t SET a = 0 WHERE k = ?", (duplicate_row,))
+    assert error_state(table, "CREATE UNIQUE INDEX i ON t (a)") == "23505"
     assert table.verify_indexes("t") == {}
-    assert failed(table, "DROP INDEX i") == "42704"
+    assert error_state(table, "DROP INDEX i") == "42704"
     table("UPDATE t SET a = NULL WHERE a = 0")
     table("CREATE UNIQUE INDEX i ON t (a)")
     assert table.verify_indexes("t") == {"i": 50}
 
 
-def test_a_value_that_is_too_long_for_an_entry_is_told_and_the_index_removed(table):
+def test_oversized_entry_fails_backfill_and_drops_the_index(table):
     table("UPDATE t SET b = ? WHERE k = 30", ("x" * 500,))
-    assert failed(table, "CREATE INDEX i ON t (b)") == "54000"
+    assert error_state(table, "CREATE INDEX i ON t (b)") == "54000"
     assert table.verify_indexes("t") == {}
     table("INSERT INTO t VALUES (50, 1, ?)", ("y" * 500,))
     assert table("DELETE FROM t WHERE k IN (30, 50)") == 2
 
 
-def test_a_write_meets_the_entries_that_are_there(table):
-    cut_off(table, "CREATE UNIQUE INDEX i ON t (a)")
-    assert failed(table, "UPDATE t SET a = 10 WHERE k = 40") == "23505"
-    table("UPDATE t SET a = 400 WHERE k = 5")  # row 40 has no entry yet: the build finds both
-    assert failed(table, "CREATE UNIQUE INDEX i ON t (a)") == "23505"
+def test_write_is_checked_against_entries_backfilled_so_far(table):
+    interrupt_backfill(table, "CREATE UNIQUE INDEX i ON t (a)")
+    assert error_state(table, "UPDATE t SET a = 10 WHERE k = 40") == "23505"
+    table("UPDATE t SET a = 400 WHERE k = 5")  # Row 40 has no entry yet, so only the backfill finds the duplicate.
+    assert error_state(table, "CREATE UNIQUE INDEX i ON t (a)") == "23505"
     assert table.verify_indexes("t") == {}
 
 
@@ -194,62 +197,62 @@ def test_a_write_meets_the_entries_that_are_there(table):
         "INSERT INTO t VALUES (40, 1, 'y') ON CONFLICT (k) DO UPDATE SET a = -1",
     ],
 )
-def test_a_row_takes_no_other_rows_entry_with_it(table, text):
-    table("UPDATE t SET a = 10 WHERE k = 40")  # as row 1
-    cut_off(table, "CREATE UNIQUE INDEX i ON t (a)")
+def test_write_does_not_delete_the_entry_of_a_duplicate(table, text):
+    table("UPDATE t SET a = 10 WHERE k = 40")  # The same value as in row 1.
+    interrupt_backfill(table, "CREATE UNIQUE INDEX i ON t (a)")
     table(text)
     table("CREATE UNIQUE INDEX i ON t (a)")
     assert table("SELECT k FROM t WHERE a = 10") == [(1,)]
-    assert failed(table, "INSERT INTO t VALUES (70, 10, 'y')") == "23505"
+    assert error_state(table, "INSERT INTO t VALUES (70, 10, 'y')") == "23505"
     table.verify_indexes("t")
 
 
 @pytest.mark.parametrize("key", [-1, 3, 70])
-def test_a_row_with_another_key_takes_no_other_rows_entry(table, key):
-    table("UPDATE t SET a = 10 WHERE k = 40")  # as row 1
+def test_key_change_does_not_take_the_entry_of_a_duplicate(table, key):
+    table("UPDATE t SET a = 10 WHERE k = 40")  # The same value as in row 1.
     table("DELETE FROM t WHERE k = 3")
-    cut_off(table, "CREATE UNIQUE INDEX i ON t (a)")
-    assert failed(table, f"UPDATE t SET k = {key} WHERE k = 40") == "23505"
-    table("DELETE FROM t WHERE a = 10")  # both, and the entry
+    interrupt_backfill(table, "CREATE UNIQUE INDEX i ON t (a)")
+    assert error_state(table, f"UPDATE t SET k = {key} WHERE k = 40") == "23505"
+    table("DELETE FROM t WHERE a = 10")  # This deletes both rows and the entry.
     table("CREATE UNIQUE INDEX i ON t (a)")
     table("INSERT INTO t VALUES (1, 10, 'y')")
     table.verify_indexes("t")
 
 
-def test_an_index_that_is_dropped_meanwhile_is_told(table):
+def test_backfill_fails_if_the_index_is_dropped_concurrently(table):
     other = table.new_session()
 
-    def both():
-        flow = table.session.execute("CREATE INDEX i ON t (a)")
+    def build_and_drop():
+        coroutine = table.session.execute("CREATE INDEX i ON t (a)")
         dropped, reply = False, None
         while True:
             try:
-                wish = flow.send(reply)
+                effect = coroutine.send(reply)
             except StopIteration:
                 return
-            reply = yield wish
+            reply = yield effect
             if not dropped and (yield from table.engine.database.get(index_key("i"))) is not None:
                 dropped = True
                 yield from other.session.execute("DROP INDEX i")
 
     with pytest.raises(SqlError) as caught:
-        table._run(both())
+        table._run(build_and_drop())
     assert caught.value.state == "42704"
     assert table.verify_indexes("t") == {}
 
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("unique", ["", "UNIQUE "])
-def test_writers_beside_a_build(table, seed, unique):
-    chance = Random(seed)
-    fresh = iter(range(1_000, 10_000))
+def test_concurrent_writers_and_builders_leave_a_consistent_index(table, seed, unique):
+    rng = Random(seed)
+    unused_values = iter(range(1_000, 10_000))
 
     def writer(session):
         for _ in range(40):
-            key, value = chance.randrange(60), next(fresh)
-            text = chance.choice(
+            key, value = rng.randrange(60), next(unused_values)
+            text = rng.choice(
                 [
-                    f"INSERT INTO t VALUES ({key + chance.choice([-100, 0, 100])}, {value}, 'w')",
+                    f"INSERT INTO t VALUES ({key + rng.choice([-100, 0, 100])}, {value}, 'w')",
                     f"UPDATE t SET a = {value} WHERE k = {key}",
                     f"UPDATE t SET k = {value} WHERE k = {key}",
                     f"DELETE FROM t WHERE k = {key}",
@@ -265,12 +268,12 @@ def test_writers_beside_a_build(table, seed, unique):
         try:
             yield from session.execute(f"CREATE {unique}INDEX i ON t (a, b)")
         except SqlError as error:
-            assert error.state == "42P07", error  # the other one has built it
+            assert error.state == "42P07", error  # The other builder finished first.
 
-    def all_at_once():
-        some = [table.new_session().session for _ in range(4)]
-        yield from Gather((writer(some[0]), writer(some[1]), builder(some[2]), builder(some[3])))
+    def run_concurrently():
+        sessions = [table.new_session().session for _ in range(4)]
+        yield from Gather((writer(sessions[0]), writer(sessions[1]), builder(sessions[2]), builder(sessions[3])))
 
-    table._run(all_at_once())
+    table._run(run_concurrently())
     assert building(table) == [False]
     table.verify_indexes("t")

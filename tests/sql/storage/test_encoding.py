@@ -1,4 +1,4 @@
-"""Bytes of keys sort as their values do; rows come back as they were stored."""
+"""Tests that encoded keys sort in the order of their values, and that rows round-trip."""
 
 import datetime as dt
 import struct
@@ -43,13 +43,13 @@ STRATEGIES = {
 }
 
 
-def order(value):
-    """Text sorts by its bytes, which is the order of its code points."""
+def sort_key(value):
+    """Return the sort key of a value. Text sorts by its UTF-8 bytes, which is the order of its code points."""
     return value.encode() if isinstance(value, str) else value
 
 
 @pytest.mark.parametrize("kind", STRATEGIES)
-def test_order_of_bytes_is_order_of_values(kind):
+def test_key_encoding_preserves_value_order(kind):
     values = st.none() | STRATEGIES[kind]
 
     @settings(deadline=None)
@@ -61,7 +61,7 @@ def test_order_of_bytes_is_order_of_values(kind):
         elif left == right:
             assert one == other
         else:
-            assert (one < other) == (order(left) < order(right))
+            assert (one < other) == (sort_key(left) < sort_key(right))
 
     check()
 
@@ -75,22 +75,22 @@ def test_tuples_sort_by_their_first_difference(pair):
 
 
 @given(texts, integers)
-def test_what_begins_with_a_tuple_is_one_span(text, number):
+def test_keys_with_a_tuple_prefix_form_one_span(text, number):
     prefix = encode_tuple((text,))
     assert prefix < encode_tuple((text, number)) < prefix_end(prefix)
     assert not prefix < encode_tuple((text + "\x00", number)) < prefix_end(prefix)
 
 
 @given(st.binary(max_size=1_200), st.binary(max_size=1_200))
-def test_a_bound_that_is_too_long_is_moved_outwards(key, bound):
+def test_truncating_a_long_bound_widens_the_span(key, bound):
     key, bound = b"\x20" + key, b"\x20" + bound
     assert truncate_bound(bound, round_up=False) <= bound <= truncate_bound(bound, round_up=True)
-    for upwards in (True, False):
-        made = truncate_bound(bound, upwards)
-        assert len(made) + made.count(0) <= KEY_BYTES_MAX
+    for is_upper in (True, False):
+        truncated = truncate_bound(bound, is_upper)
+        assert len(truncated) + truncated.count(0) <= KEY_BYTES_MAX
 
 
-def test_tables_do_not_touch():
+def test_table_spans_do_not_overlap():
     assert prefix_end(index_prefix(16, PRIMARY_INDEX_ID)) < index_prefix(17, PRIMARY_INDEX_ID)
     assert prefix_end(index_prefix(255, PRIMARY_INDEX_ID)) < index_prefix(256, PRIMARY_INDEX_ID)
     assert table_key("a") < index_prefix(1, 0)
@@ -98,25 +98,25 @@ def test_tables_do_not_touch():
 
 @settings(deadline=None)
 @given(st.data())
-def test_rows_come_back(data):
+def test_row_encoding_round_trips(data):
     kinds = data.draw(st.lists(st.sampled_from(list(STRATEGIES)), min_size=1, max_size=20))
     row = tuple(data.draw(st.none() | STRATEGIES[kind]) for kind in kinds)
-    fields = [Field(f"c{place}", kind, True, position=place) for place, kind in enumerate(kinds)]
-    wanted = data.draw(st.lists(st.sampled_from(fields), unique=True))
+    fields = [Field(f"c{number}", kind, True, position=number) for number, kind in enumerate(kinds)]
+    selected = data.draw(st.lists(st.sampled_from(fields), unique=True))
     layout = RowLayout(kinds)
-    (found,) = compile_decoder(layout, wanted, None)([(b"", layout.encode(row))], ())
-    assert found == tuple(row[each.position] for each in wanted)
-    assert list(map(type, found)) == [type(row[each.position]) for each in wanted]
+    (decoded,) = compile_decoder(layout, selected, None)([(b"", layout.encode(row))], ())
+    assert decoded == tuple(row[each.position] for each in selected)
+    assert list(map(type, decoded)) == [type(row[each.position]) for each in selected]
 
 
-def test_a_row_of_another_format_is_not_read():
+def test_row_with_unknown_format_is_rejected():
     layout = RowLayout([Type.INTEGER])
     stored = b"\x02" + layout.encode((1,))[1:]
     with pytest.raises(AssertionError, match="format 2"):
         compile_decoder(layout, [Field("c", Type.INTEGER, True, position=0)], None)([(b"", stored)], ())
 
 
-def test_the_forms_are_fixed():
+def test_encodings_match_the_stored_format():
     assert encode_tuple((None, False, True, 0, 1, -1, 256)) == bytes.fromhex("01 02 03 20 2101 1ffe 220100")
     assert encode_value("a\x00\x01") == b"\x48a\x01\x02\x01\x03\x01\x01"
     assert encode_value(Decimal("-1.50")) == b"\x40" + bytes(0xFF - each for each in b"\x80\x00\x03\x07\x01")

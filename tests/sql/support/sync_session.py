@@ -1,4 +1,4 @@
-"""An engine on a node in this process, and statements carried out on it to their end."""
+"""A blocking wrapper around a SQL session on an in-process node."""
 
 import re
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ from argosy.testing.checkers.sql_indexes import expected_index_entries
 
 
 class SyncSession:
-    """A session whose statements are carried out at once."""
+    """A session that runs each statement to completion."""
 
     def __init__(self, engine: SqlEngine, run: Any) -> None:
         self.engine, self._run = engine, run
@@ -26,7 +26,7 @@ class SyncSession:
         return SyncSession(self.engine, self._run)
 
     def __call__(self, text: str, parameters: Any = ()) -> Any:
-        """All rows of a query; the count of a write."""
+        """Run a statement, and return all of its rows, or the row count of a write."""
         result = self._run(self.session.execute(text, parameters))
         rows: list[Any] = []
         while not result.exhausted:
@@ -42,37 +42,37 @@ class SyncSession:
         return sizes
 
     def execute_many(self, text: str, rows: Any) -> int:
-        """The count of a write for many rows of parameters."""
+        """Run a write for each parameter row, and return the total row count."""
         return int(self._run(self.session.execute_many(text, rows)))
 
     def plan(self, text: str) -> list[str]:
-        """EXPLAIN's lines, without the ranges."""
+        """Return the lines of EXPLAIN without the range annotations."""
         return [re.sub(r"  \((some of )?range .*", "", line) for (line,) in self(f"EXPLAIN {text}")]
 
-    def control(self, message: Any) -> Any:
-        """Group 0's answer."""
+    def call_pd(self, message: Any) -> Any:
+        """Send a request to the placement driver and return its reply."""
         return self._run(self.engine.database.router.call_pd(message, 10.0))
 
     def verify_indexes(self, table: str) -> dict[str, int]:
-        """How many entries each index of a table has. Raises AssertionError if any is missing, wrong or too many."""
+        """Return the entry count of each index. Raises AssertionError for a missing, wrong or extra entry."""
 
-        def look(transaction: Any) -> Any:
+        def count_entries(transaction: Any) -> Any:
             schema = yield from self.engine.schemas.current(transaction)
             descriptor = yield from schema.table(transaction, table)
             rows = yield from transaction.scan(descriptor.prefix, prefix_end(descriptor.prefix))
             counts = {}
             for index in descriptor.indexes:
                 prefix = index_prefix(descriptor.id, index.id)
-                found = yield from transaction.scan(prefix, prefix_end(prefix))
-                assert set(found) == expected_index_entries(descriptor, index, dict(rows)), index.name
-                counts[index.name] = len(found)
+                entries = yield from transaction.scan(prefix, prefix_end(prefix))
+                assert set(entries) == expected_index_entries(descriptor, index, dict(rows)), index.name
+                counts[index.name] = len(entries)
             return counts
 
-        return self._run(self.engine.database.run(look))
+        return self._run(self.engine.database.run(count_entries))
 
 
 def expect_error(run: SyncSession, text: str, parameters: Any = ()) -> SqlError:
-    """The error of a statement that must have one."""
+    """Run a statement that must fail, and return its error."""
     with pytest.raises(SqlError) as caught:
         run(text, parameters)
     return caught.value
@@ -80,6 +80,6 @@ def expect_error(run: SyncSession, text: str, parameters: Any = ()) -> SqlError:
 
 @contextmanager
 def open_session(path: Path) -> Iterator[SyncSession]:
-    """A fresh database."""
+    """Open a data directory and yield a session on it."""
     with argosy.open(path) as database:
         yield SyncSession(SqlEngine(database.router), database.runner.run)

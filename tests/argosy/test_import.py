@@ -1,4 +1,4 @@
-"""`import argosy` says clearly why it cannot work."""
+"""Tests of `import argosy`: name clashes, lazy imports and unsupported environments."""
 
 import os
 import subprocess
@@ -17,7 +17,7 @@ def run_python(*arguments: str, path: str = "") -> subprocess.CompletedProcess[s
 
 
 @pytest.mark.parametrize("file_name", ["{}.py", "{}/__init__.py"])
-def test_works_beside_user_modules_named_like_the_root_folders(tmp_path, file_name):
+def test_user_modules_do_not_shadow_argosy_packages(tmp_path, file_name):
     for name in ("node", "ranges", "txn", "bench", "sql_lite_frontend"):
         path = tmp_path / file_name.format(name)
         path.parent.mkdir(exist_ok=True)
@@ -26,12 +26,15 @@ def test_works_beside_user_modules_named_like_the_root_folders(tmp_path, file_na
 connection = argosy.dbapi.connect({str(tmp_path / "data")!r})
 print(connection.execute("SELECT 1 + 1").fetchall())
 connection.close()"""
-    done = run_python("-c", code, path=f"{tmp_path}{os.pathsep}{ROOT}")
-    assert (done.stdout, done.stderr) == ("[(2,)]\n", "")
+    result = run_python("-c", code, path=f"{tmp_path}{os.pathsep}{ROOT}")
+    assert (result.stdout, result.stderr) == ("[(2,)]\n", "")
 
 
 def test_helper_processes_do_not_import_the_client_api():
-    code = "import argosy.node.storage.state.writer_process, sys; print([name for name in sys.modules if name.startswith('argosy.txn')])"
+    code = (
+        "import argosy.node.storage.state.writer_process, sys; "
+        "print([name for name in sys.modules if name.startswith('argosy.txn')])"
+    )
     assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
 
 
@@ -40,25 +43,28 @@ def test_public_names_are_listed_before_they_are_loaded():
     assert run_python("-c", code, path=str(ROOT)).stdout == "True False\n"
 
 
-def test_the_bench_is_ours_whatever_lies_in_the_working_directory(tmp_path):
+def test_working_directory_does_not_shadow_the_bench(tmp_path):
     for name in ("bench.py", "node.py"):
-        (tmp_path / name).write_text("print('a stranger')")
+        (tmp_path / name).write_text("print('user module')")
     code = f"import os; os.chdir({str(tmp_path)!r}); from argosy.cli import main; main(['bench', '--help'])"
     assert run_python("-P", "-c", code, path=str(ROOT)).stdout.startswith("Usage: argosy bench ")
 
 
-def test_without_asserts_it_does_not_run():
-    done = run_python("-O", "-c", "import argosy", path=str(ROOT))
-    assert done.returncode == 1
-    assert "does not run under python -O" in done.stderr.splitlines()[-1]
+def test_import_fails_under_python_o():
+    result = run_python("-O", "-c", "import argosy", path=str(ROOT))
+    assert result.returncode == 1
+    assert "does not run under python -O" in result.stderr.splitlines()[-1]
 
 
-def test_the_import_is_light():
-    code = "import argosy, sys; argosy.open; print([name for name in ('trio', 'rich', 'lmdb', 'click') if name in sys.modules])"
+def test_import_does_not_load_heavy_dependencies():
+    code = (
+        "import argosy, sys; argosy.open; "
+        "print([name for name in ('trio', 'rich', 'lmdb', 'click') if name in sys.modules])"
+    )
     assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
 
 
-def test_a_plain_program_does_without_trio(tmp_path):
+def test_sync_api_and_status_command_do_not_import_trio(tmp_path):
     code = f"import argosy, sys\nwith argosy.open({str(tmp_path / 'data')!r}): print('trio' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
     code = "import argosy.cli.status, sys; print('trio' in sys.modules)"
@@ -66,8 +72,8 @@ def test_a_plain_program_does_without_trio(tmp_path):
 
 
 @pytest.mark.parametrize("statement", ["import argosy", "import argosy.dbapi", "runpy.run_module('argosy')"])
-def test_windows_is_refused_before_a_posix_module_is_missed(statement):
+def test_windows_is_rejected_before_any_posix_import_fails(statement):
     code = f"import runpy, sys; sys.platform = 'win32'; sys.modules['fcntl'] = None; {statement}"
-    done = run_python("-c", code, path=str(ROOT))
-    assert done.returncode == 1
-    assert done.stderr.splitlines()[-1].startswith("ImportError: argosy does not run on Windows")
+    result = run_python("-c", code, path=str(ROOT))
+    assert result.returncode == 1
+    assert result.stderr.splitlines()[-1].startswith("ImportError: argosy does not run on Windows")

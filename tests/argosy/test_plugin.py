@@ -1,4 +1,4 @@
-"""The fixture as pytest's users meet it: in a pytest of its own, on a file of its own."""
+"""Tests of the `argosy_cluster` fixture, run as a user would run it: in a separate pytest process."""
 
 import os
 import subprocess
@@ -45,14 +45,14 @@ def test_fails_without():
 """
 
 
-def pytest_on(path, *arguments):
-    """Run it where there is no configuration of ours."""
+def run_pytest(path, *arguments):
+    """Run pytest in `path`, away from this project's configuration, and return its output."""
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "PYTEST_ADDOPTS": ""}
     command = [sys.executable, "-m", "pytest", "-p", "argosy.plugin", "-p", "no:cacheprovider", "--color=no"]
-    done = subprocess.run(
+    result = subprocess.run(
         [*command, *arguments], cwd=path, env=environment, capture_output=True, text=True, timeout=900
     )
-    return done.stdout + done.stderr
+    return result.stdout + result.stderr
 
 
 @pytest.fixture
@@ -62,37 +62,39 @@ def path(tmp_path):
     return tmp_path
 
 
-def seed_lines(said):
-    return [line for line in said.splitlines() if line.startswith("seed ")]
+def seed_lines(output):
+    return [line for line in output.splitlines() if line.startswith("seed ")]
 
 
-def test_a_failure_prints_the_seed_that_replays_it(path):
-    said = pytest_on(path, "--strict-markers")
-    assert "2 failed, 4 passed" in said, said
-    (line,) = seed_lines(said)
-    seed, again = line.removeprefix("seed ").split("; again: pytest ")
-    assert again == f"'test_it.py::test_fails' --argosy-seed={seed}"
-    (moment,) = {part.split("AssertionError: ")[1] for part in said.splitlines() if "AssertionError: now" in part}
-    replayed = pytest_on(path, "test_it.py::test_fails", f"--argosy-seed={seed}")
-    assert moment in replayed
+def test_failure_prints_the_seed_that_replays_it(path):
+    output = run_pytest(path, "--strict-markers")
+    assert "2 failed, 4 passed" in output, output
+    (line,) = seed_lines(output)
+    seed, replay_arguments = line.removeprefix("seed ").split("; to replay: pytest ")
+    assert replay_arguments == f"'test_it.py::test_fails' --argosy-seed={seed}"
+    (failure_message,) = {
+        part.split("AssertionError: ")[1] for part in output.splitlines() if "AssertionError: now" in part
+    }
+    replayed = run_pytest(path, "test_it.py::test_fails", f"--argosy-seed={seed}")
+    assert failure_message in replayed
     assert seed_lines(replayed) == [line]
-    assert moment not in pytest_on(path, "test_it.py::test_fails", f"--argosy-seed={int(seed) + 1}")
+    assert failure_message not in run_pytest(path, "test_it.py::test_fails", f"--argosy-seed={int(seed) + 1}")
 
 
-def test_pytest_finds_it_by_itself():
+def test_plugin_is_registered_as_an_entry_point():
     project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    assert project["entry-points"]["pytest11"] == {"argosy.plugin": "argosy.plugin"}  # also the name of `-p`
+    assert project["entry-points"]["pytest11"] == {"argosy.plugin": "argosy.plugin"}  # The name also works with `-p`.
 
 
-def test_the_option_goes_before_the_mark(path):
-    said = pytest_on(path, "test_it.py::test_mark", "--argosy-seed=43")
-    assert "assert 43 == 42" in said
-    (line,) = seed_lines(said)
+def test_seed_option_overrides_the_marker(path):
+    output = run_pytest(path, "test_it.py::test_mark", "--argosy-seed=43")
+    assert "assert 43 == 42" in output
+    (line,) = seed_lines(output)
     assert line.startswith("seed 43;")
 
 
-def test_a_pytest_without_such_tests_imports_nothing_of_the_simulation(path):
+def test_plugin_imports_the_simulator_only_when_used(path):
     (path / "test_it.py").write_text(
         "import sys\ndef test_it():\n    assert 'argosy.testing' not in sys.modules\n", encoding="utf-8"
     )
-    assert "1 passed" in pytest_on(path)
+    assert "1 passed" in run_pytest(path)

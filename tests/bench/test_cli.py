@@ -1,4 +1,4 @@
-"""What the bench is told on its command line: nothing is ignored, and nothing waits for ever."""
+"""Tests that the bench rejects options that it would otherwise ignore or hang on."""
 
 import pytest
 from click.testing import CliRunner
@@ -7,14 +7,14 @@ from argosy.bench.cli import main
 from argosy.bench.harness.cluster import ProcessCluster
 
 
-def told(*words: str) -> tuple[int, str]:
+def run_cli(*words: str) -> tuple[int, str]:
     result = CliRunner().invoke(main, words)
     return result.exit_code, result.output.splitlines()[-1]
 
 
 @pytest.fixture
-def unstarted(monkeypatch):
-    monkeypatch.setattr(ProcessCluster, "__init__", lambda cluster: pytest.fail("nodes are started"))
+def forbid_cluster(monkeypatch):
+    monkeypatch.setattr(ProcessCluster, "__init__", lambda cluster: pytest.fail("no cluster may be started"))
 
 
 @pytest.mark.parametrize(
@@ -34,16 +34,22 @@ def unstarted(monkeypatch):
         ("kv", "--records", "1000"),
     ],
 )
-def test_what_cannot_be_or_says_nothing_is_refused(unstarted, words):
-    assert told(*words)[0] == 2
+def test_invalid_or_ineffective_options_are_usage_errors(forbid_cluster, words):
+    assert run_cli(*words)[0] == 2
 
 
-def test_folders_and_files_that_will_not_do_are_told_in_one_line(monkeypatch, tmp_path):
-    bytes_, row = tmp_path / "bytes", tmp_path / "row.json"
-    bytes_.write_bytes(b"\x92")
+def test_unusable_paths_are_one_line_errors(monkeypatch, tmp_path):
+    binary_file, row = tmp_path / "bytes", tmp_path / "row.json"
+    binary_file.write_bytes(b"\x92")
     row.write_text('{"peer": "argosy"}')
-    assert told("suite", "--output", str(bytes_ / "out")) == (1, f"Error: {bytes_}/out cannot be made: Not a directory")
-    assert told("compare", str(row), str(bytes_))[1].startswith(f"Error: {bytes_} is neither JSON nor")
-    assert told("report", str(row), "--output", str(tmp_path))[1] == f"Error: {row} has no results of `suite`"
+    assert run_cli("suite", "--output", str(binary_file / "out")) == (
+        1,
+        f"Error: cannot create the directory {binary_file}/out: Not a directory",
+    )
+    assert run_cli("compare", str(row), str(binary_file))[1].startswith(f"Error: {binary_file} is neither JSON nor")
+    assert (
+        run_cli("report", str(row), "--output", str(tmp_path))[1]
+        == f"Error: {row} contains no suite results; pass a results.json from `argosy bench suite`"
+    )
     monkeypatch.setenv("ARGOSY_BENCH_DIR", str(tmp_path / "none"))
-    assert told("check") == (1, f"Error: ARGOSY_BENCH_DIR is no folder: {tmp_path}/none")
+    assert run_cli("check") == (1, f"Error: ARGOSY_BENCH_DIR is not a directory: {tmp_path}/none")

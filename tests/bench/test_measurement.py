@@ -1,4 +1,4 @@
-"""The parts of the bench that decide what its figures mean."""
+"""Tests of the code that the bench's results depend on: request templates, statistics and process accounting."""
 
 import os
 import subprocess
@@ -22,35 +22,37 @@ from argosy.txn.requests.read import ReadRequest
 KEY, VALUE, ID = b"0123456789abcdef", b"x" * 100, bytes(range(16))
 
 
-def test_a_cut_put_is_what_the_codec_makes():
-    for born in (0, 7 << 16, 1 << 60):
-        told = RequestTemplate.put(100).commit_ts_bytes(encode(Committed(born)))
-        assert RequestTemplate.put(100).render(ID, told, KEY, VALUE) == encode(Put(ID, born, USER_SPACE + KEY, VALUE))
+def test_put_template_matches_the_codec():
+    for created_ts in (0, 7 << 16, 1 << 60):
+        timestamp_bytes = RequestTemplate.put(100).commit_ts_bytes(encode(Committed(created_ts)))
+        assert RequestTemplate.put(100).render(ID, timestamp_bytes, KEY, VALUE) == encode(
+            Put(ID, created_ts, USER_SPACE + KEY, VALUE)
+        )
 
 
-def test_a_cut_get_is_what_the_codec_makes():
+def test_get_template_matches_the_codec():
     assert RequestTemplate.get(100).render(b"", b"", KEY, b"") == encode(ReadRequest((USER_SPACE + KEY,), 0))
 
 
-def test_only_a_commit_is_taken_for_a_put():
-    cut = RequestTemplate.put(100)
-    assert cut.is_expected_reply(encode(Committed(1)), b"")
-    assert cut.is_expected_reply(encode(Committed(1 << 60)), b"")
-    assert not cut.is_expected_reply(encode(NotLeader(1, 2)), b"")
+def test_put_template_accepts_only_a_commit_reply():
+    template = RequestTemplate.put(100)
+    assert template.is_expected_reply(encode(Committed(1)), b"")
+    assert template.is_expected_reply(encode(Committed(1 << 60)), b"")
+    assert not template.is_expected_reply(encode(NotLeader(1, 2)), b"")
 
 
-def test_only_the_right_value_is_taken_for_a_get():
-    cut = RequestTemplate.get(100)
-    assert cut.is_expected_reply(encode(ReadResponse(1 << 60, (VALUE,))), VALUE)
-    assert not cut.is_expected_reply(encode(ReadResponse(1 << 60, (b"y" * 100,))), VALUE)
-    assert not cut.is_expected_reply(encode(ReadResponse(1 << 60, (None,))), VALUE)
+def test_get_template_accepts_only_the_expected_value():
+    template = RequestTemplate.get(100)
+    assert template.is_expected_reply(encode(ReadResponse(1 << 60, (VALUE,))), VALUE)
+    assert not template.is_expected_reply(encode(ReadResponse(1 << 60, (b"y" * 100,))), VALUE)
+    assert not template.is_expected_reply(encode(ReadResponse(1 << 60, (None,))), VALUE)
 
 
 SHAPE = {"connections": 64, "inflight": 1}
 RUN = RunResult(1000, 0.5, list(range(1000)), [10.0, 20.0, 30.0], 0.75)
 
 
-def test_a_summary_has_the_medians():
+def test_summary_row_reports_medians():
     slow = RunResult(1000, 1.0, [each * 2 for each in range(1000)], [20.0, 20.0, 20.0], 0.5)
     row = summary_row("argosy", "put", SHAPE, [RUN, slow, RUN], leader=1)
     assert (row["per_second"], row["per_second_min"], row["per_second_max"]) == (2000, 1000, 2000)
@@ -61,14 +63,14 @@ def test_a_summary_has_the_medians():
     assert row["leader"] == 1
 
 
-def test_a_ratio_is_ours_over_theirs():
+def test_ratio_divides_argosy_by_the_baseline():
     ours = summary_row("argosy", "put", SHAPE, [RUN])
     theirs = summary_row("etcd", "put", SHAPE, [RunResult(1000, 1.0, [100] * 1000, [60.0, 30.0, 30.0])])
     assert ratio_row(ours, theirs)["per_second"] == 2.0
     assert ratio_row(ours, theirs)["cpu_us_per_request_all"] == 0.5
 
 
-def test_runs_in_turns_are_divided_pair_by_pair():
+def test_alternating_runs_are_divided_pairwise():
     fast, slow = RunResult(1000, 0.5, [100] * 1000, [10.0]), RunResult(1000, 2.0, [400] * 1000, [40.0])
     row = ratio_row(
         summary_row("argosy", "put", SHAPE, [fast, slow, fast]), summary_row("etcd", "put", SHAPE, [fast, slow, slow])
@@ -77,23 +79,23 @@ def test_runs_in_turns_are_divided_pair_by_pair():
     assert (row["per_second"], row["per_second_min"], row["per_second_max"]) == (1.0, 1.0, 4.0)
 
 
-def test_the_kernel_counts_children_too():
+def test_cpu_time_includes_child_processes():
     code = "import subprocess, sys; subprocess.run([sys.executable, '-c', 'input()'])"
     with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE) as process:
         while not child_pids(process.pid):
-            pass  # until the child is there
+            pass  # Wait until the child has started.
         assert cpu_seconds(process.pid) >= cpu_seconds(child_pids(process.pid)[0])
         process.communicate(b"\n")
     assert cpu_seconds(os.getpid()) > 0
     assert resident_bytes(os.getpid()) > 1 << 20
 
 
-def test_free_ports_are_different():
+def test_free_ports_are_distinct():
     assert len(set(free_ports(6))) == 6
 
 
 @pytest.mark.parametrize("mixed", [False, True])
-def test_the_policy_comes_to_rest_after_a_death_and_leaves_nothing_on_the_dead_node(mixed: bool):
+def test_scheduler_converges_and_empties_a_dead_node(mixed: bool):
     before, after = policy.run(12, 300, mixed)
     assert (before["ranges"], after["nodes"]) == (300, 12)
     assert after["moves"] >= after["rounds"] // 10 > 0
@@ -101,13 +103,13 @@ def test_the_policy_comes_to_rest_after_a_death_and_leaves_nothing_on_the_dead_n
     assert 300 * 3 // 11 - 10 < least <= most < 300 * 3 // 11 + 10
 
 
-def test_progress_in_a_pipe_is_a_line_a_second(monkeypatch, capsys):
+def test_piped_progress_prints_one_line_per_second(monkeypatch, capsys):
     clock = SimpleNamespace(seconds=0.0)
     monkeypatch.setattr(console, "time", SimpleNamespace(monotonic=lambda: clock.seconds))
-    with console.progress_reporter() as tell:
+    with console.progress_reporter() as progress:
         for done in range(12):
             clock.seconds += 0.25
-            tell(f"idle: {done} of 9,999 splits")
-        tell("idle: nothing happens for 5 s")
-    told = [line.split(" s  ")[1] for line in capsys.readouterr().err.splitlines()]
-    assert told == [*(f"idle: {done} of 9,999 splits" for done in (0, 4, 8)), "idle: nothing happens for 5 s"]
+            progress(f"idle: {done} of 9,999 splits")
+        progress("idle: nothing happens for 5 s")
+    lines = [line.split(" s  ")[1] for line in capsys.readouterr().err.splitlines()]
+    assert lines == [*(f"idle: {done} of 9,999 splits" for done in (0, 4, 8)), "idle: nothing happens for 5 s"]

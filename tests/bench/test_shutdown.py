@@ -1,4 +1,4 @@
-"""How the bench ends when it is told to: in order, and with nothing left behind."""
+"""Tests that the bench shuts down cleanly on a signal and leaves nothing behind."""
 
 import signal
 import subprocess
@@ -10,13 +10,13 @@ from argosy.bench.cli import BenchGroup
 from argosy.bench.harness import processes
 
 
-def test_sigterm_is_taken_where_ctrl_c_would_be():
-    whole = []
+def test_sigterm_is_deferred_like_ctrl_c():
+    completed = []
 
     @trio.lowlevel.enable_ki_protection
     def step() -> None:
         signal.raise_signal(signal.SIGTERM)
-        whole.append(True)
+        completed.append(True)
 
     async def work() -> None:
         step()
@@ -25,19 +25,19 @@ def test_sigterm_is_taken_where_ctrl_c_would_be():
     group = BenchGroup()
     group.command("work")(lambda: trio.run(work))
     assert CliRunner().invoke(group, ["work"]).exit_code == 130
-    assert whole == [True]
+    assert completed == [True]
 
 
-def test_ctrl_c_once_more_leaves_no_process_and_no_folder(tmp_path):
-    class Impatient(subprocess.Popen):
+def test_second_ctrl_c_does_not_interrupt_the_cleanup(tmp_path):
+    class InterruptedOnKill(subprocess.Popen):
         def kill(self) -> None:
             signal.raise_signal(signal.SIGINT)
             super().kill()
 
-    folder = tmp_path / "nodes"
-    folder.mkdir()
-    started = [Impatient(["sleep", "600"]) for _ in range(2)]
-    processes.kill_and_clean_up(started, folder)
+    directory = tmp_path / "nodes"
+    directory.mkdir()
+    started = [InterruptedOnKill(["sleep", "600"]) for _ in range(2)]
+    processes.kill_and_clean_up(started, directory)
     assert [each.returncode for each in started] == [-signal.SIGKILL] * 2
-    assert not folder.exists()
+    assert not directory.exists()
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler

@@ -1,4 +1,4 @@
-"""The form for trio on a real embedded node, and as a client of one."""
+"""Tests of the async API, on a real embedded node and as a client of one."""
 
 import signal
 
@@ -18,7 +18,7 @@ async def db(tmp_path):
         yield opened
 
 
-async def test_keys_come_and_go(db):
+async def test_put_get_and_delete(db):
     assert await db.get("fruit") is None
     await db.put("fruit", "apple")
     assert await db.get(b"fruit") == await db.get("fruit", 7) == b"apple"
@@ -27,7 +27,7 @@ async def test_keys_come_and_go(db):
     assert await db.get("fruit") is None
 
 
-async def test_scans_and_batches(db):
+async def test_batch_scan_and_get_many(db):
     rows = [(b"%05d" % number, b"x" * 300) for number in range(6000)]
     assert await db.batch(rows) == 6000
     assert [row async for row in db.scan()] == rows
@@ -37,7 +37,7 @@ async def test_scans_and_batches(db):
     assert await db.get_many(["00001", "none"]) == [b"x" * 300, None]
 
 
-async def test_transactions(db):
+async def test_transaction_commits_aborts_and_rolls_back(db):
     async with db.transaction() as tx:
         tx.put("a", b"1")
         assert await tx.get("a") == b"1"
@@ -59,7 +59,7 @@ async def add(tx, key, amount):
     tx.put(key, b"%d" % (int(await tx.get(key) or 0) + amount))
 
 
-async def test_tasks_share_a_database(db):
+async def test_concurrent_tasks_share_a_database(db):
     async def work():
         for _ in range(5):
             await add(db, "n", 1)
@@ -73,18 +73,18 @@ async def test_tasks_share_a_database(db):
 @pytest.mark.parametrize(
     "error", [ZeroDivisionError(), ExceptionGroup("one", [KeyError()]), ExceptionGroup("two", [KeyError(), KeyError()])]
 )
-async def test_what_the_block_raises_comes_out_as_it_is(tmp_path, error):
+async def test_exception_from_the_block_propagates_unchanged(tmp_path, error):
     with pytest.raises(type(error)) as raised:
         async with argosy.open(tmp_path / "data"):
             try:
                 raise LookupError("why")
-            except LookupError as why:
-                raise error from why
+            except LookupError as cause:
+                raise error from cause
     assert repr(raised.value) == repr(error)
     assert repr(raised.value.__cause__) == repr(raised.value.__context__) == "LookupError('why')"
 
 
-async def test_a_cancelled_operation_leaves_the_database_usable(db):
+async def test_cancelled_operation_leaves_the_database_usable(db):
     with trio.CancelScope() as scope:
         scope.cancel()
         await db.put("a", b"1")
@@ -94,24 +94,24 @@ async def test_a_cancelled_operation_leaves_the_database_usable(db):
 
 
 @pytest.mark.parametrize("embedded", [True, False])
-async def test_a_cancelled_operation_asks_for_nothing_more(tmp_path, embedded):
-    ended = []
+async def test_cancellation_closes_the_running_coroutine(tmp_path, embedded):
+    closed = []
 
-    def asks():
+    def cancel_then_sleep():
         scope.cancel()
         try:
             yield Sleep(60.0)
         finally:
-            ended.append(True)
+            closed.append(True)
 
     address = f"127.0.0.1:{free_ports(1)[0]}"
     async with argosy.open(tmp_path / "data", listen=address) as node, argosy.connect(address) as client:
         with trio.CancelScope() as scope:
-            await (node if embedded else client)._runner.run(asks())
-        assert scope.cancelled_caught and ended
+            await (node if embedded else client)._runner.run(cancel_then_sleep())
+        assert scope.cancelled_caught and closed
 
 
-async def test_a_cancelled_block_closes_the_directory(tmp_path):
+async def test_cancelled_block_closes_the_data_directory(tmp_path):
     with trio.CancelScope() as scope:
         async with argosy.open(tmp_path / "data") as db:
             await db.put("a", b"1")
@@ -121,20 +121,20 @@ async def test_a_cancelled_block_closes_the_directory(tmp_path):
         assert await db.get("a") == b"1"
 
 
-async def test_a_directory_is_opened_once(tmp_path):
+async def test_data_directory_cannot_be_opened_twice(tmp_path):
     async with argosy.open(tmp_path / "data"):
         with pytest.raises(DirectoryError, match="in use"):
             async with argosy.open(tmp_path / "data"):
                 pass
 
 
-async def test_nobody_to_connect_to():
+async def test_connect_fails_if_no_node_answers():
     with pytest.raises(AddressError, match="no node answers"):
         async with argosy.connect(f"127.0.0.1:{free_ports(1)[0]}"):
             pass
 
 
-async def test_a_client_beside_the_node(tmp_path):
+async def test_client_and_embedded_node_see_the_same_data(tmp_path):
     address = f"127.0.0.1:{free_ports(1)[0]}"
     async with argosy.open(tmp_path / "data", listen=address) as db, argosy.connect(address) as client:
         await client.put("a", b"1")
@@ -151,39 +151,39 @@ async def test_a_client_beside_the_node(tmp_path):
         assert await client.get("a") == b"1"
 
 
-async def test_a_closed_database_says_so_to_who_waits_and_who_comes(tmp_path):
-    def hour():
+async def test_close_fails_pending_and_later_calls(tmp_path):
+    def sleep_an_hour():
         yield Sleep(3600.0)
 
     async def wait(db):
         with pytest.raises(NodeError, match="the database was closed"):
-            await db._runner.run(hour())
+            await db._runner.run(sleep_an_hour())
 
     address = f"127.0.0.1:{free_ports(1)[0]}"
     async with argosy.open(tmp_path / "served", listen=address):
-        for opening in (argosy.open(tmp_path / "data"), argosy.connect(address)):
+        for context in (argosy.open(tmp_path / "data"), argosy.connect(address)):
             with trio.fail_after(60):
-                async with trio.open_nursery() as nursery, opening as db:
+                async with trio.open_nursery() as nursery, context as db:
                     nursery.start_soon(wait, db)
                     await trio.testing.wait_all_tasks_blocked()
                 with pytest.raises(NodeError, match="the database was closed"):
                     await db.get("a")
 
 
-async def test_a_snapshot_shows_what_stood_then(tmp_path):
+async def test_snapshot_reads_past_values_and_is_read_only(tmp_path):
     async with argosy.open(tmp_path / "data") as db:
         async with db.transaction() as tx:
             tx.put("a", b"1")
         await db.put("a", b"2")
-        async with db.snapshot(tx.timestamp) as past, db.snapshot(staleness=1.0) as lately:
+        async with db.snapshot(tx.timestamp) as past, db.snapshot(staleness=1.0) as stale:
             assert await past.get("a") == b"1"
             assert [row async for row in past.scan()] == [(b"a", b"1")]
-            with pytest.raises(argosy.BadInput, match="for reading only"):
-                lately.put("a", b"3")
+            with pytest.raises(argosy.BadInput, match="snapshot is read-only"):
+                stale.put("a", b"3")
 
 
-async def test_a_cancelled_caller_begins_nothing(db):
-    """A loop of calls that are all answered at once would go on for ever."""
+async def test_call_in_a_cancelled_scope_does_not_start(db):
+    """Otherwise a loop of calls that all complete immediately could never be cancelled."""
     await db.put("a", b"1")
     for call in (lambda: db.get("a"), lambda: db.put("b", b"1")):
         with trio.CancelScope() as scope:
@@ -193,7 +193,7 @@ async def test_a_cancelled_caller_begins_nothing(db):
     assert await db.get("b") is None
 
 
-def test_ctrl_c_leaves_the_database_to_what_cleans_up(tmp_path):
+def test_database_is_usable_for_cleanup_after_ctrl_c(tmp_path):
     def interrupted():
         signal.raise_signal(signal.SIGINT)
         yield Sleep(60.0)
@@ -212,6 +212,6 @@ def test_ctrl_c_leaves_the_database_to_what_cleans_up(tmp_path):
         assert db["clean"] == b"1"
 
 
-def test_without_trio_it_says_what_to_do(tmp_path):
-    with pytest.raises(RuntimeError, match=r"is for trio.*asyncio.to_thread"):
+def test_async_with_outside_trio_suggests_an_alternative(tmp_path):
+    with pytest.raises(RuntimeError, match=r"requires trio.*asyncio.to_thread"):
         argosy.open(tmp_path / "data").__aenter__().send(None)

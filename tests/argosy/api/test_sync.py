@@ -1,4 +1,4 @@
-"""The plain form on a real embedded node: what the README promises, threads, and errors."""
+"""Tests of the sync API on a real embedded node: documented behavior, threads and errors."""
 
 import signal
 import threading
@@ -11,20 +11,20 @@ from argosy.node.base.coroutine import Sleep
 
 
 @pytest.fixture(scope="module")
-def opened(tmp_path_factory):
+def shared_db(tmp_path_factory):
     with argosy.open(tmp_path_factory.mktemp("node") / "data") as db:
         yield db
 
 
 @pytest.fixture
-def db(opened):
-    with opened.transaction() as tx:
+def db(shared_db):
+    with shared_db.transaction() as tx:
         for key, _ in tx.scan():
             tx.delete(key)
-    return opened
+    return shared_db
 
 
-def test_items_come_and_go(db):
+def test_set_get_and_delete_items(db):
     assert "fruit" not in db
     with pytest.raises(KeyError):
         db["fruit"]
@@ -36,32 +36,36 @@ def test_items_come_and_go(db):
     del db["fruit"]
 
 
-def test_text_is_utf8(db):
+def test_str_is_encoded_as_utf8(db):
     db["größe"] = "ä"
     assert db["größe".encode()] == "ä".encode()
     db[bytearray(b"k")] = memoryview(b"v")
     assert db["k"] == b"v"
 
 
-def test_an_empty_key_and_an_empty_value_are_allowed(db):
+def test_empty_key_and_empty_value_are_allowed(db):
     db[b""] = b""
     assert db[b""] == b""
     assert list(db.scan()) == [(b"", b"")]
 
 
 @pytest.mark.parametrize("key", [7, None, ["k"]])
-def test_other_types_are_refused(db, key):
+def test_key_of_another_type_is_rejected(db, key):
     with pytest.raises(argosy.BadInput, match=r"not (int|NoneType|list)"):
         db.get(key)
 
 
-@pytest.mark.parametrize(("key", "value"), [(b"k" * 401, b""), (b"\0" * 201, b""), (b"k", b"v" * ((1 << 20) + 1))])
-def test_limits_are_named(db, key, value):
-    with pytest.raises(argosy.BadInput, match="at most"):
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [(b"k" * 401, b""), (b"\0" * 201, b""), (b"k", b"v" * ((1 << 20) + 1))],
+    ids=["long key", "zero bytes count twice", "large value"],
+)
+def test_oversized_key_or_value_reports_the_limit(db, key, value):
+    with pytest.raises(argosy.BadInput, match="the limit is"):
         db.put(key, value)
 
 
-def test_scans_go_both_ways_and_stop(db):
+def test_scan_respects_bounds_direction_and_limit(db):
     rows = [(b"%02d" % number, b"v%d" % number) for number in range(20)]
     assert db.batch(rows) == 20
     assert list(db.scan()) == rows
@@ -73,12 +77,12 @@ def test_scans_go_both_ways_and_stop(db):
     assert list(db.scan("08", "05")) == []
 
 
-def test_a_prefix_narrows_a_scan(db):
+def test_prefix_narrows_a_scan(db):
     for key in (b"a", b"a/1", b"a/2", b"a0", b"b", b"\xff\x01", b"\xff\xff", b"\xff\xff\x01"):
         db[key] = b""
 
-    def keys(*bounds, **named):
-        return [key for key, _ in db.scan(*bounds, **named)]
+    def keys(*bounds, **options):
+        return [key for key, _ in db.scan(*bounds, **options)]
 
     assert keys(prefix="a/") == [b"a/1", b"a/2"]
     assert keys(prefix="a/", reverse=True, limit=1) == [b"a/2"]
@@ -90,7 +94,7 @@ def test_a_prefix_narrows_a_scan(db):
     assert keys(prefix="") == keys()
 
 
-def test_a_key_that_is_not_there_has_a_default(db):
+def test_get_returns_the_default_for_a_missing_key(db):
     db["a"] = b""
     assert int(db.get("n", 0)) == 0
     assert db.get("a", b"none") == b""
@@ -99,59 +103,59 @@ def test_a_key_that_is_not_there_has_a_default(db):
         assert (tx.get("n", 0), tx.get("m", "none")) == (b"7", "none")
 
 
-def test_what_is_not_there_says_so(db, tmp_path):
+def test_iteration_and_use_before_entering_raise_clear_errors(db, tmp_path):
     with pytest.raises(TypeError, match="not iterable"):
         list(db)
-    opening = argosy.open(tmp_path / "data")
-    with pytest.raises(AttributeError, match=r"no 'put' before it is entered"):
-        opening.put("a", b"1")
-    with pytest.raises(TypeError, match=r"no keys before it is entered"):
-        opening["a"] = b"1"
+    context = argosy.open(tmp_path / "data")
+    with pytest.raises(AttributeError, match=r"cannot access 'put' because the database is not open yet"):
+        context.put("a", b"1")
+    with pytest.raises(TypeError, match=r"cannot access keys because the database is not open yet"):
+        context["a"] = b"1"
 
 
-def test_a_long_scan_goes_page_by_page(db):
+def test_scan_of_several_pages_returns_every_row(db):
     rows = [(b"%05d" % number, b"x" * 300) for number in range(6000)]
-    told = []
-    assert db.batch(rows, told.append) == 6000
-    assert told == [6000]
+    progress = []
+    assert db.batch(rows, progress.append) == 6000
+    assert progress == [6000]
     assert list(db.scan()) == rows
     assert list(db.scan(reverse=True)) == rows[::-1]
 
 
-def test_rows_of_a_batch_may_come_from_the_same_database(db):
+def test_batch_can_consume_a_scan_of_the_same_database(db):
     db.batch((b"old/%d" % number, b"v%d" % number) for number in range(10))
     assert db.batch((key.replace(b"old", b"new"), value) for key, value in db.scan("old/", "old0")) == 10
     assert [value for _, value in db.scan("new/", "new0")] == [value for _, value in db.scan("old/", "old0")]
 
 
-def test_of_rows_with_the_same_key_the_last_one_stands(db):
+def test_last_duplicate_key_in_a_batch_wins(db):
     rows = [(b"%04d" % (number % 3_000), b"%d" % number) for number in range(30_000)]
     assert db.batch(rows) == 3_000
     assert dict(db.scan()) == dict(rows)
 
 
-def test_a_batch_goes_portion_by_portion(db, monkeypatch):
+def test_batch_commits_chunk_by_chunk(db, monkeypatch):
     monkeypatch.setattr("argosy.api.arguments.CHUNK_ROWS", 4)
-    told = []
+    progress = []
 
     def rows():
         for number in range(10):
             yield b"%d" % number, b"v"
-        assert told == [4, 8], "what makes the rows runs between two portions"
+        assert progress == [4, 8], "the row generator must run between chunks"
         raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
-        db.batch(rows(), told.append)
+        db.batch(rows(), progress.append)
     assert [key for key, _ in db.scan()] == [b"%d" % number for number in range(8)]
 
 
-def test_progress_of_a_batch_may_be_kept_in_the_same_database(db, monkeypatch):
+def test_batch_progress_callback_can_write_to_the_database(db, monkeypatch):
     monkeypatch.setattr("argosy.api.arguments.CHUNK_ROWS", 4)
-    assert db.batch(((b"%d" % number, b"v") for number in range(10)), lambda stand: db.put("stand", str(stand))) == 10
-    assert db["stand"] == b"10"
+    assert db.batch(((b"%d" % number, b"v") for number in range(10)), lambda count: db.put("count", str(count))) == 10
+    assert db["count"] == b"10"
 
 
-def test_a_scan_sees_one_snapshot(db):
+def test_scan_reads_from_one_snapshot(db):
     db.batch((b"%05d" % number, b"old" * 100) for number in range(6000))
     rows = db.scan()
     next(rows)
@@ -159,12 +163,12 @@ def test_a_scan_sees_one_snapshot(db):
     assert dict(rows)[b"05999"] == b"old" * 100
 
 
-def test_many_keys_at_once(db):
+def test_get_many_returns_values_in_request_order(db):
     db["a"], db["c"] = b"1", b"3"
     assert db.get_many(["c", "b", "a"]) == [b"3", None, b"1"]
 
 
-def test_a_transaction_commits_at_the_end_of_its_block(db):
+def test_transaction_commits_at_the_end_of_its_block(db):
     with db.transaction() as tx:
         tx["a"] = b"1"
         assert tx["a"] == b"1"
@@ -173,76 +177,79 @@ def test_a_transaction_commits_at_the_end_of_its_block(db):
     assert db["a"] == b"1"
 
 
-def test_a_block_that_raises_does_nothing(db):
+def test_exception_rolls_back_the_transaction(db):
     with pytest.raises(ZeroDivisionError), db.transaction() as tx:
         tx["a"] = b"1"
         raise ZeroDivisionError
     assert "a" not in db
 
 
-def test_a_transaction_that_is_over_says_so(db):
+def test_ended_transaction_rejects_writes(db):
     with db.transaction() as tx:
         pass
-    with pytest.raises(argosy.BadInput, match="over"):
+    with pytest.raises(argosy.BadInput, match="already ended"):
         tx.put("a", b"1")
 
 
-def test_a_conflict_aborts(db):
+def test_conflict_aborts_the_transaction_and_names_the_key(db):
     db["a"] = b"1"
-    with pytest.raises(argosy.Aborted, match=r"^b'a' was changed") as caught, db.transaction() as tx:
+    with (
+        pytest.raises(argosy.Aborted, match=r"^transaction aborted: key b'a' was changed") as caught,
+        db.transaction() as tx,
+    ):
         tx["a"] = tx["a"] + b"0"
         db["a"] = b"2"
     assert caught.value.key == b"a"
     assert db["a"] == b"2"
 
 
-def test_what_is_only_read_may_change_afterwards(db):
+def test_later_write_to_a_read_only_key_does_not_abort(db):
     db["a"] = b"1"
     with db.transaction() as tx:
         tx["b"] = tx["a"]
-        db["a"] = b"2"  # the transaction stands before it
+        db["a"] = b"2"  # The transaction is serialized before this write.
     assert (db["a"], db["b"]) == (b"2", b"1")
 
 
-def test_run_tries_again(db):
+def test_run_retries_after_a_conflict(db):
     db["a"] = b"1"
     seen = []
 
-    def grow(tx, more):
+    def grow(tx, suffix):
         seen.append(tx["a"])
         if len(seen) == 1:
             db["a"] = b"2"
-        tx["a"] = tx["a"] + more
+        tx["a"] = tx["a"] + suffix
         return len(seen)
 
     assert db.run(grow, b"0") == 2
     assert (seen, db["a"]) == ([b"1", b"2"], b"20")
 
 
-def test_text_is_not_taken_for_many_keys_or_rows(db):
-    """Each letter would be a key, and each key of two letters a row."""
-    with pytest.raises(argosy.BadInput, match="several keys are wanted"):
+def test_get_many_rejects_a_str_and_batch_a_mapping(db):
+    """Otherwise each letter would be taken as a key, and each two-letter key as a row."""
+    with pytest.raises(argosy.BadInput, match="expected an iterable of keys"):
         db.get_many("ab")
     with pytest.raises(argosy.BadInput, match=r"items\(\)"):
         db.batch({"ab": b"1"})
     assert db.batch({"ab": b"1"}.items()) == 1
 
 
-def test_run_refuses_what_would_never_run(db):
+def test_run_rejects_async_and_generator_functions(db):
     async def grow(tx):
         tx["a"] = b"1"
 
-    with pytest.raises(TypeError, match=r"grow.*is async.*`async with`"):
+    with pytest.raises(TypeError, match=r"grow.*is an async function.*`async with`"):
         db.run(grow)
 
     def shrink(tx):
         yield tx.delete("a")
 
-    with pytest.raises(TypeError, match=r"shrink.*has a yield.*let it return"):
+    with pytest.raises(TypeError, match=r"shrink.*is a generator function.*use return"):
         db.run(shrink)
 
 
-def test_run_hands_other_errors_on_at_once(db):
+def test_run_does_not_retry_other_errors(db):
     seen = []
 
     def fail(tx):
@@ -259,7 +266,7 @@ def add(tx, key, amount):
     tx[key] = b"%d" % (int(tx.get(key) or 0) + amount)
 
 
-def test_transactional_takes_a_database_or_a_transaction(db):
+def test_transactional_accepts_a_database_or_a_transaction(db):
     add(db, "n", 1)
     with db.transaction() as tx:
         add(tx, "n", 2)
@@ -268,17 +275,17 @@ def test_transactional_takes_a_database_or_a_transaction(db):
     assert db["n"] == b"6"
 
 
-def test_transactional_refuses_what_would_not_be_one_transaction(db):
+def test_transactional_rejects_a_method(db):
     class Stock:
         @argosy.transactional
         def take(self, tx):
             del tx["n"]
 
-    with pytest.raises(TypeError, match=r"Stock.take is transactional.*not Stock; .*db.run\(self.take"):
+    with pytest.raises(TypeError, match=r"transactional function \S*Stock.take .*not Stock; .*db.run\(self.take"):
         Stock().take(db)
 
 
-def test_threads_share_a_database(db):
+def test_concurrent_threads_share_a_database(db):
     failures = []
 
     def work():
@@ -297,7 +304,7 @@ def test_threads_share_a_database(db):
     assert db["n"] == b"80"
 
 
-def test_ctrl_c_ends_the_call_and_not_the_database(db):
+def test_database_is_usable_after_ctrl_c(db):
     def interrupted():
         signal.raise_signal(signal.SIGINT)
         yield Sleep(60.0)
@@ -307,9 +314,11 @@ def test_ctrl_c_ends_the_call_and_not_the_database(db):
     db["a"] = b"1"
 
 
-@pytest.mark.parametrize("call", [lambda deeper: deeper(), lambda deeper: max([0, 1], key=lambda _: deeper())])
-def test_a_recursion_without_end_ends_its_call_and_not_the_database(db, call):
-    """Also one by way of C functions, which count and have no frames."""
+@pytest.mark.parametrize(
+    "call", [lambda deeper: deeper(), lambda deeper: max([0, 1], key=lambda _: deeper())], ids=["direct", "through C"]
+)
+def test_database_is_usable_after_a_recursion_error(db, call):
+    """This includes recursion through C functions, which count toward the limit but have no frames."""
 
     def deeper():
         db["a"] = b"0"
@@ -320,36 +329,39 @@ def test_a_recursion_without_end_ends_its_call_and_not_the_database(db, call):
     db["a"] = b"1"
 
 
-def test_a_snapshot_that_outlives_the_retention_is_aborted_and_says_what_to_do(tmp_path):
-    """Reads that need no turn of the engine do not keep the node from collecting, either."""
+def test_transaction_older_than_the_retention_period_aborts(tmp_path):
+    """Local reads need no event loop iteration, but must not keep the node from collecting garbage."""
     with argosy.open(tmp_path / "short", retention_seconds=0.1) as db:
         db["a"] = "1"
-        told = pytest.raises(argosy.Aborted, match=r"older than what is still kept.*retention_seconds")
-        with told, db.transaction() as transaction:
+        raises_too_old = pytest.raises(argosy.Aborted, match=r"predates the retention period.*retention_seconds")
+        with raises_too_old, db.transaction() as transaction:
             for _ in range(10**6):
                 transaction.get("a")
-        assert db["a"] == b"1", "the newest version stays"
-    with pytest.raises(ValueError, match="cannot be kept"), argosy.open(tmp_path / "never", retention_seconds=0):
+        assert db["a"] == b"1", "the latest version must be kept"
+    with (
+        pytest.raises(ValueError, match=r"retention period .* must be positive"),
+        argosy.open(tmp_path / "never", retention_seconds=0),
+    ):
         pass
 
 
-def test_however_stale_a_snapshot_may_be_its_time_is_still_kept(tmp_path):
+def test_stale_snapshot_stays_within_the_retention_period(tmp_path):
     with argosy.open(tmp_path / "short", retention_seconds=0.1) as db:
         db["a"] = "1"
-        with db.snapshot(staleness=60) as past:
-            assert past.timestamp
+        with db.snapshot(staleness=60) as snapshot:
+            assert snapshot.timestamp
         with pytest.raises(argosy.Aborted), db.transaction() as transaction:
-            while True:  # until what stood then is gone
+            while True:  # Read until the transaction's snapshot has been garbage collected.
                 transaction.get("a")
-        for _ in range(100):  # this machine may be slow
-            with suppress(argosy.Aborted), db.snapshot(staleness=60) as past:
-                assert past["a"] == b"1"
+        for _ in range(100):  # Retry, because a slow machine can exceed the retention period.
+            with suppress(argosy.Aborted), db.snapshot(staleness=60) as snapshot:
+                assert snapshot["a"] == b"1"
                 break
         else:
-            pytest.fail("a moment was named that is gone")
+            pytest.fail("every snapshot chose a timestamp that was already garbage collected")
 
 
-def test_a_snapshot_shows_what_stood_then(db):
+def test_snapshot_reads_the_values_at_its_timestamp(db):
     db["a"] = b"1"
     with db.transaction() as tx:
         tx["a"] = b"2"
@@ -359,25 +371,25 @@ def test_a_snapshot_shows_what_stood_then(db):
         tx["a"] = b"3"
         del tx["b"]
     assert first < tx.timestamp
-    with db.snapshot(first) as past:
-        assert dict(past.scan()) == {b"a": b"2", b"b": b"2"}
-        assert [key for key, _ in past.scan(reverse=True, limit=1)] == [b"b"]
-        assert past["a"] == b"2" and past.get_many(["b", "c"]) == [b"2", None]
-    with db.snapshot(past.timestamp) as again:
+    with db.snapshot(first) as snapshot:
+        assert dict(snapshot.scan()) == {b"a": b"2", b"b": b"2"}
+        assert [key for key, _ in snapshot.scan(reverse=True, limit=1)] == [b"b"]
+        assert snapshot["a"] == b"2" and snapshot.get_many(["b", "c"]) == [b"2", None]
+    with db.snapshot(snapshot.timestamp) as again:
         assert again["b"] == b"2"
-    with db.snapshot() as now, db.snapshot(staleness=10.0) as lately:
+    with db.snapshot() as now, db.snapshot(staleness=10.0) as stale:
         db["a"] = b"4"
         assert now["a"] == b"3"
-        assert now.timestamp >= lately.timestamp
+        assert now.timestamp >= stale.timestamp
 
 
-def test_a_snapshot_is_for_reading_only(db):
-    with db.snapshot() as past:
-        with pytest.raises(argosy.BadInput, match="for reading only"):
-            past["a"] = b"1"
-        with pytest.raises(argosy.BadInput, match="for reading only"):
-            past.delete("a")
-    with pytest.raises(argosy.BadInput, match="over"):
-        past.get("a")
-    with pytest.raises(argosy.BadInput, match="not come yet"), db.snapshot(1 << 60):
+def test_snapshot_rejects_writes_late_reads_and_future_timestamps(db):
+    with db.snapshot() as snapshot:
+        with pytest.raises(argosy.BadInput, match="snapshot is read-only"):
+            snapshot["a"] = b"1"
+        with pytest.raises(argosy.BadInput, match="snapshot is read-only"):
+            snapshot.delete("a")
+    with pytest.raises(argosy.BadInput, match="already ended"):
+        snapshot.get("a")
+    with pytest.raises(argosy.BadInput, match="is in the future"), db.snapshot(1 << 60):
         pass

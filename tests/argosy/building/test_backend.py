@@ -1,4 +1,4 @@
-"""What a compiled wheel is made of."""
+"""Tests of the build backend for compiled wheels."""
 
 import subprocess
 import sys
@@ -12,16 +12,17 @@ import sys
 sys.path.insert(0, "argosy/building")
 import backend
 from mypyc.build import mypycify
-print(len(backend.modules()), len(mypycify([*backend.OPTIONS, *backend.modules()], target_dir=sys.argv[1])))
+modules = backend.compiled_modules()
+print(len(modules), len(mypycify([*backend.MYPYC_OPTIONS, *modules], target_dir=sys.argv[1])))
 """
 
 
-def test_the_compiler_takes_the_lower_floors(tmp_path: Path) -> None:
-    """It stops before the C compiler begins, which not everybody has."""
+def test_mypyc_accepts_all_compiled_modules(tmp_path: Path) -> None:
+    """The test stops before the C compiler runs, because not every machine has one."""
     pytest.importorskip("mypyc")
-    done = subprocess.run(
+    result = subprocess.run(
         (sys.executable, "-c", COMPILE, str(tmp_path)), cwd=ROOT, capture_output=True, text=True, check=False
     )
-    assert done.returncode == 0, done.stdout + done.stderr
-    modules, extensions = map(int, done.stdout.split()[-2:])
-    assert extensions == modules + 1 > 100, "one for each, and one that holds the code of all"
+    assert result.returncode == 0, result.stdout + result.stderr
+    modules, extensions = map(int, result.stdout.split()[-2:])
+    assert extensions == modules + 1 > 100, "expected one extension per module, plus the shared library"

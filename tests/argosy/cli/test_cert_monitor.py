@@ -1,17 +1,17 @@
-"""What a running node does about its certificates."""
+"""Tests of the log messages about a running node's certificates."""
 
 from datetime import timedelta
 
 import pytest
 
-from argosy.cli.support import monitors as module
-from argosy.cli.support.cert_expiry import REMOVE_OLD_CA_HINT, RENEW_CA_HINT
+from argosy.cli.support import monitors
+from argosy.cli.support.cert_expiry import REMOVE_OLD_CA_HINT, RENEW_CA_HINT, RENEW_CERTIFICATE_HINT
 from argosy.cli.support.monitors import CertificateMonitor
 from argosy.node.base.clock import days_from_now
 from argosy.node.transport.certificates import create_ca, create_certificate
 
 
-class Log(list):
+class FakeLog(list):
     info = warning = list.append
 
 
@@ -21,56 +21,56 @@ def authority(tmp_path):
     return tmp_path / "authority"
 
 
-def test_only_changed_files_are_taken_and_senseless_ones_told_once(tmp_path, authority):
+def test_changed_and_invalid_files_are_each_logged_once(tmp_path, authority):
     create_certificate(authority, tmp_path / "tls")
-    log = Log()
-    renewal = CertificateMonitor(str(tmp_path / "tls"), log)
-    renewal.poll()
+    log = FakeLog()
+    monitor = CertificateMonitor(str(tmp_path / "tls"), log)
+    monitor.poll()
     assert log == []
     create_certificate(authority, tmp_path / "tls")
-    renewal.poll()
-    renewal.poll()
-    took = f"took new certificates from {tmp_path / 'tls'}"
-    assert log == [took]
+    monitor.poll()
+    monitor.poll()
+    loaded = f"loaded new certificates from {tmp_path / 'tls'}"
+    assert log == [loaded]
     (tmp_path / "tls" / "node.crt").chmod(0o600)
-    renewal.poll()
-    assert log == [took, took], "this process may read now what it could not read before"
+    monitor.poll()
+    assert log == [loaded, loaded], "a permission change must count, because it can make a file readable"
     log.clear()
     (tmp_path / "tls" / "node.key").unlink()
-    renewal.poll()
-    renewal.poll()
+    monitor.poll()
+    monitor.poll()
     assert len(log) == 1
-    assert log[0].startswith("the new certificates are not taken: ")
+    assert log[0].startswith("cannot load the new certificates: ")
     assert "node.key" in log[0]
 
 
-def test_an_authority_that_ends_is_not_made_anew_in_its_place(tmp_path):
+def test_expiring_ca_warning_suggests_a_new_ca(tmp_path):
     create_ca(tmp_path, days=20)
-    log = Log()
+    log = FakeLog()
     CertificateMonitor(str(tmp_path), log)
-    assert log == [f"ca.crt ends in 19 days: {RENEW_CA_HINT}"]
+    assert log == [f"ca.crt expires in 19 days: {RENEW_CA_HINT}"]
 
 
-def test_who_has_a_newer_authority_is_not_told_to_make_one(tmp_path, authority):
+def test_expiring_ca_with_a_successor_suggests_removal(tmp_path, authority):
     create_ca(tmp_path, days=20)
     with open(tmp_path / "ca.crt", "ab") as trusted:
         trusted.write((authority / "ca.crt").read_bytes())
-    log = Log()
+    log = FakeLog()
     CertificateMonitor(str(tmp_path), log)
-    assert log == [f"ca.crt ends in 19 days: {REMOVE_OLD_CA_HINT}"]
+    assert log == [f"ca.crt expires in 19 days: {REMOVE_OLD_CA_HINT}"]
 
 
-def test_a_certificate_that_ends_is_told_of_every_day(tmp_path, authority, monkeypatch):
+def test_expiry_warning_is_repeated_once_a_day(tmp_path, authority, monkeypatch):
     create_certificate(authority, tmp_path / "tls", days=20)
-    log = Log()
-    renewal = CertificateMonitor(str(tmp_path / "tls"), log)
+    log = FakeLog()
+    monitor = CertificateMonitor(str(tmp_path / "tls"), log)
     for days in (0, 1, 1, 2):
         monkeypatch.setattr(
-            module, "days_from_now", lambda more, days=days: days_from_now(0) + timedelta(days=days + more)
+            monitors, "days_from_now", lambda offset, days=days: days_from_now(0) + timedelta(days=days + offset)
         )
-        renewal.poll()
-    assert log == ["node.crt ends in 19 days: make a new one with `argosy cert`, into the same folder"] * 3
+        monitor.poll()
+    assert log == [f"node.crt expires in 19 days: {RENEW_CERTIFICATE_HINT}"] * 3
     (tmp_path / "tls" / "node.crt").write_text("nonsense")
-    monkeypatch.setattr(module, "days_from_now", lambda more: days_from_now(3 + more))
-    renewal.poll()
-    assert "the new certificates are not taken" in log[-1]
+    monkeypatch.setattr(monitors, "days_from_now", lambda offset: days_from_now(3 + offset))
+    monitor.poll()
+    assert "cannot load the new certificates" in log[-1]

@@ -1,4 +1,4 @@
-"""The extensions of new certificates, authorities without them, and a client certificate given to a node."""
+"""Tests of certificate extensions, of CAs that lack them, and of a client certificate installed on a node."""
 
 import shutil
 import ssl
@@ -14,14 +14,14 @@ from argosy.cli.support.monitors import CertificateMonitor
 from argosy.node.base.errors import Malformed
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.node.transport.tls import TlsContexts, TlsPipe
-from tests.argosy.cli.test_cert_monitor import Log
+from tests.argosy.cli.test_cert_monitor import FakeLog
 from tests.argosy.runtime.test_remote import address_of
 
-REFUSAL = "node.crt is not a node certificate"
+NOT_A_NODE_CERTIFICATE = "node.crt is not a node certificate"
 
 
 @pytest.fixture(autouse=True)
-def folders(tmp_path, monkeypatch):
+def certificate_directories(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     create_ca("ca")
     create_certificate("ca", "node")
@@ -34,7 +34,7 @@ def read(path):
 
 
 def reissue(path, kept, *added):
-    """Sign a certificate again with only one of its extensions."""
+    """Sign a certificate again, with only the extension `kept` and the `added` ones."""
     old = read(path)
     with open("ca/ca.key", "rb") as file:
         key = serialization.load_pem_private_key(file.read(), None)
@@ -48,68 +48,71 @@ def reissue(path, kept, *added):
         file.write(builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM))
 
 
-def shake_hands(server, client, strict=False):
+def handshake(server, client, strict=False):
     contexts = server.server_context, client.client_context
     for context in contexts:
         context.verify_flags |= ssl.VERIFY_X509_STRICT if strict else 0
-    serving, dialling = TlsPipe(contexts[0], server_side=True), TlsPipe(contexts[1], server_side=False)
+    server_pipe, client_pipe = TlsPipe(contexts[0], server_side=True), TlsPipe(contexts[1], server_side=False)
     for _ in range(3):
-        dialling.receive(serving.outgoing())
-        serving.receive(dialling.outgoing())
-    assert serving.established
-    assert dialling.established
+        client_pipe.receive(server_pipe.outgoing())
+        server_pipe.receive(client_pipe.outgoing())
+    assert server_pipe.established
+    assert client_pipe.established
 
 
 def test_new_certificates_pass_strict_verification():
     authority = read("ca/ca.crt").extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
     for name in ("node", "client"):
-        named = read(f"{name}/{name}.crt").extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value
-        assert named.key_identifier == authority.digest
-        shake_hands(TlsContexts("node"), TlsContexts(name, name), strict=True)
+        authority_key = read(f"{name}/{name}.crt").extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value
+        assert authority_key.key_identifier == authority.digest
+        handshake(TlsContexts("node"), TlsContexts(name, name), strict=True)
 
 
-def test_an_authority_and_certificates_without_key_identifiers_work_beside_new_ones():
+def test_certificates_without_key_identifiers_work_with_new_ones():
     reissue("ca/ca.crt", x509.BasicConstraints)
-    for folder in ("old", "new"):
-        create_certificate("ca", folder)
+    for directory in ("old", "new"):
+        create_certificate("ca", directory)
     reissue("old/node.crt", x509.ExtendedKeyUsage)
-    shake_hands(TlsContexts("old", is_node=True), TlsContexts("new"))
-    shake_hands(TlsContexts("new", is_node=True), TlsContexts("old"))
+    handshake(TlsContexts("old", is_node=True), TlsContexts("new"))
+    handshake(TlsContexts("new", is_node=True), TlsContexts("old"))
     with pytest.raises(Malformed, match="Missing Authority Key Identifier"):
-        shake_hands(TlsContexts("old"), TlsContexts("old"), strict=True)
+        handshake(TlsContexts("old"), TlsContexts("old"), strict=True)
 
 
-def test_the_key_identifier_of_an_authority_is_copied_and_not_derived():
+def test_ca_key_identifier_is_copied_rather_than_derived():
     reissue("ca/ca.crt", x509.BasicConstraints, x509.SubjectKeyIdentifier(b"chosen by another tool"))
     create_certificate("ca", "new")
-    shake_hands(TlsContexts("new"), TlsContexts("new"))
+    handshake(TlsContexts("new"), TlsContexts("new"))
 
 
-def give_the_client_files_to_the_node():
+def install_client_certificate_on_node():
     for suffix in ("crt", "key"):
         shutil.copy(f"client/client.{suffix}", f"node/node.{suffix}")
 
 
-def test_a_node_does_not_start_with_a_client_certificate(tmp_path):
-    give_the_client_files_to_the_node()
-    with pytest.raises(argosy.NodeError, match=REFUSAL), argosy.open("data", listen="127.0.0.1:0", tls_dir="node"):
+def test_node_does_not_start_with_a_client_certificate(tmp_path):
+    install_client_certificate_on_node()
+    with (
+        pytest.raises(argosy.NodeError, match=NOT_A_NODE_CERTIFICATE),
+        argosy.open("data", listen="127.0.0.1:0", tls_dir="node"),
+    ):
         pass
     result = CliRunner().invoke(main, ["start", "--data", "data", "--listen", "127.0.0.1:0", "--tls-dir", "node"])
     assert result.exit_code == 1
-    assert REFUSAL in result.output
+    assert NOT_A_NODE_CERTIFICATE in result.output
     assert "argosy cert node" in result.output
     assert not (tmp_path / "data").exists()
 
 
-def test_a_running_node_keeps_its_certificate_when_it_is_replaced_by_a_client_certificate(caplog):
-    log = Log()
+def test_running_node_does_not_reload_a_client_certificate(caplog):
+    log = FakeLog()
     with argosy.open("data", listen="127.0.0.1:0", tls_dir="node") as node:
-        renewal = CertificateMonitor("node", log)
-        give_the_client_files_to_the_node()
-        renewal.poll()
+        monitor = CertificateMonitor("node", log)
+        install_client_certificate_on_node()
+        monitor.poll()
         with argosy.connect(address_of(node), tls_dir="client") as db:
             db["key"] = b"value"
-    assert REFUSAL in caplog.text
+    assert NOT_A_NODE_CERTIFICATE in caplog.text
     (line,) = log
-    assert line.startswith("the new certificates are not taken")
-    assert REFUSAL in line
+    assert line.startswith("cannot load the new certificates")
+    assert NOT_A_NODE_CERTIFICATE in line

@@ -1,4 +1,4 @@
-"""`argosy check --data`, and how an embedded database deals with a corrupt file."""
+"""Tests of `argosy check --data`, and of an embedded database with a corrupt file."""
 
 import json
 import shutil
@@ -19,19 +19,19 @@ from argosy.ranges.placement.protocol.admin import AdminSplit
 from tests.node.support import corruption
 
 ROWS = {b"key%04d" % number: b"%d" % number * (2000 if number % 97 == 0 else 5) for number in range(600)}
-VICTIM = USER_SPACE + b"key0300"  # the first key of range 2
+SPLIT_KEY = USER_SPACE + b"key0300"  # The first key of range 2.
 
 
 @pytest.fixture(scope="module")
 def template(tmp_path_factory) -> Path:
-    folder = tmp_path_factory.mktemp("template") / "data"
-    with argosy.open(folder) as db:
+    directory = tmp_path_factory.mktemp("template") / "data"
+    with argosy.open(directory) as db:
         db.batch(ROWS.items())
-        db._runner.run(db._core.router.call_pd(AdminSplit(VICTIM), 10.0))
+        db._runner.run(db._core.router.call_pd(AdminSplit(SPLIT_KEY), 10.0))
     for number in range(3):  # Later commits leave free pages and older versions behind.
-        with argosy.open(folder) as db:
+        with argosy.open(directory) as db:
             db[b"key%04d" % number] = ROWS[b"key%04d" % number]
-    return folder
+    return directory
 
 
 @pytest.fixture
@@ -48,25 +48,25 @@ def content(data: Path) -> dict[bytes, bytes]:
         return dict(db.scan())
 
 
-def test_a_sound_directory_passes(data):
+def test_intact_data_directory_passes(data):
     result = check(data)
     assert result.exit_code == 0
     assert result.output.startswith("no damage: checked ")
-    assert "2 ranges and the cluster catalog" in result.output
+    assert "2 ranges and the placement driver" in result.output
 
 
-def test_the_damaged_range_is_named_and_nothing_is_changed(data):
-    corruption.flip_value(data / "state", VICTIM)
+def test_check_names_the_damaged_range_and_changes_nothing(data):
+    corruption.flip_value(data / "state", SPLIT_KEY)
     before = (data / "state" / "data.mdb").read_bytes()
     result = check(data)
     assert result.exit_code == 1
     assert result.output.startswith("DAMAGED: range 2 (key0300 to ")
-    found = json.loads(check(data, "--json").output)
-    assert (found["sound"], [each["range"] for each in found["damaged"]]) == (False, [2])
+    report = json.loads(check(data, "--json").output)
+    assert (report["sound"], [each["range"] for each in report["damaged"]]) == (False, [2])
     assert (data / "state" / "data.mdb").read_bytes() == before
 
 
-def test_a_lone_node_gives_one_clear_error_and_can_be_salvaged(data, tmp_path):
+def test_corrupt_single_node_fails_clearly_and_can_be_salvaged(data, tmp_path):
     corruption.flip_key(data / "state", USER_SPACE + b"key0450")
     with argosy.open(data) as db, pytest.raises(NodeError, match=r"^\S+ is corrupt: .*`argosy check --data"):
         db.get(b"key0450")
@@ -79,7 +79,7 @@ def test_a_lone_node_gives_one_clear_error_and_can_be_salvaged(data, tmp_path):
     assert "already exists" in check(data, "--salvage-to", str(tmp_path / "salvaged")).output
 
 
-def test_damage_that_loses_no_row_is_repaired_even_on_a_lone_node(data):
+def test_single_node_repairs_damage_that_loses_no_rows(data):
     corruption.flip_value(data / "state", b"s", DIGESTS_TREE)
     assert "no range has lost data" in check(data).output
     assert content(data) == ROWS
@@ -87,20 +87,20 @@ def test_damage_that_loses_no_row_is_repaired_even_on_a_lone_node(data):
     assert [each.name for each in (data / "state").glob("*.mdb") if each.name.startswith("corrupt")] == []
 
 
-def test_a_damaged_log_store_is_reported(data):
+def test_damaged_log_store_is_reported(data):
     (data / "journal" / "data.mdb").write_bytes(bytes(8192))
     result = check(data)
     assert (result.exit_code, result.output.startswith("DAMAGED: the data directory: ")) == (1, True)
 
 
-def test_a_directory_in_use_is_not_checked(data):
+def test_data_directory_in_use_is_not_checked(data):
     with argosy.open(data):
         result = check(data)
     assert (result.exit_code, "check its cluster with --at" in result.output) == (1, True)
 
 
-def stored(state: Path):
-    """Return what LMDB itself finds, by iterating and by searching."""
+def lmdb_rows(state: Path):
+    """Return the rows as LMDB itself reads them, both by cursor and by lookup."""
     with lmdb.open(str(state), max_dbs=len(TREES), readonly=True, lock=False) as environment:
         trees = [environment.open_db(name, create=False) for name in TREES]
         with environment.begin() as transaction:
@@ -112,7 +112,7 @@ def stored(state: Path):
 def test_each_flipped_bit_is_harmless_or_reported(template, data, seed):
     """The four seeds make 1,000 flips. Half of them hit the first bytes of a page, where its structure is."""
     rng, file = Random(seed), data / "state" / "data.mdb"
-    original, expected, reported = file.read_bytes(), stored(data / "state"), 0
+    original, expected, reported = file.read_bytes(), lmdb_rows(data / "state"), 0
     for _ in range(250):
         offset = rng.randrange(len(original))
         offset = offset if rng.random() < 0.5 else offset // 4096 * 4096 + rng.randrange(160)
@@ -121,7 +121,8 @@ def test_each_flipped_bit_is_harmless_or_reported(template, data, seed):
         file.write_bytes(flipped)
         if not check_directory(data).ok:
             reported += 1
-        elif stored(data / "state") != expected:  # LMDB chose the previous commit, and the log makes up for it.
+        # LMDB chose the previous commit, and replaying the log restores the rest.
+        elif lmdb_rows(data / "state") != expected:
             assert content(data) == ROWS, offset
             shutil.copytree(template, data, dirs_exist_ok=True)
     assert 50 < reported < 250

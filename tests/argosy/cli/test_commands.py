@@ -1,4 +1,4 @@
-"""The command line: help, wrong usage, and what a person sees when nobody answers."""
+"""Tests of the command line: help, usage errors, unreachable clusters, and commands against a single node."""
 
 import json
 import resource
@@ -13,8 +13,7 @@ from rich.console import Console
 import argosy
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
-from argosy.cli.support import admin_client
-from argosy.cli.support import output as shown
+from argosy.cli.support import admin_client, output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.node.base.errors import AddressError
 from argosy.node.base.terminal import escape_control_chars
@@ -31,19 +30,19 @@ def run(*arguments: str):
 
 
 @pytest.mark.parametrize("command", sorted(main.commands.keys() - {"bench"}))
-def test_every_command_explains_itself(command):
+def test_every_command_has_help(command):
     result = run(command, "--help")
     assert result.exit_code == 0
     assert len(result.output.splitlines()) > 3
 
 
 @pytest.mark.parametrize("package", ["argosy", "argosy.cli"])
-def test_the_package_is_the_command(package):
-    told = subprocess.run([sys.executable, "-m", package, "--help"], capture_output=True, text=True, check=True).stdout
-    assert told.startswith("Usage: argosy [OPTIONS] COMMAND")
+def test_python_m_runs_the_command_line(package):
+    usage = subprocess.run([sys.executable, "-m", package, "--help"], capture_output=True, text=True, check=True).stdout
+    assert usage.startswith("Usage: argosy [OPTIONS] COMMAND")
 
 
-def test_a_node_has_as_many_links_as_the_system_lets_it():
+def test_start_raises_the_open_file_limit_to_the_maximum():
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (before[1] // 2, before[1]))
     try:
@@ -54,35 +53,35 @@ def test_a_node_has_as_many_links_as_the_system_lets_it():
 
 
 @pytest.mark.parametrize("label", ["host", "host=", "=a", "host=\udcff"])
-def test_a_label_is_a_name_and_a_value(label, tmp_path):
+def test_malformed_label_is_a_usage_error(label, tmp_path):
     result = run("start", "--data", str(tmp_path / "data"), "--label", label)
     assert result.exit_code == 2
-    assert "is not NAME=VALUE" in result.output
+    assert "is not a valid label; use NAME=VALUE" in result.output
 
 
-def test_what_does_not_exist_is_wrong_usage():
+def test_unknown_command_is_a_usage_error():
     assert run("sing").exit_code == 2
 
 
 @pytest.mark.parametrize(
-    ("command", "why"),
+    ("command", "message"),
     [
-        (("rules", "--split-bytes", "64"), "these are bytes: at least 65536, or 0 for never"),
+        (("rules", "--split-bytes", "64"), "64 bytes is too small; use at least 65536, or 0 to disable"),
         (("rules", "--merge-bytes", str(1 << 70)), "not in the range"),
         (("drain", str(1 << 64)), "not in the range"),
         (("move", "1", str(1 << 64)), "not in the range"),
         (("rules", "--dead-seconds", "1e30"), "not in the range"),
         (("rules", "--dead-seconds", "inf"), "not in the range"),
         (("rules", "--dead-seconds", "nan"), "nan is not a number"),
-        (("split", "x" * 401), "longer than the 400 bytes that a key may have"),
-        (("merge", "0x1"), "not hexadecimal"),
-        (("split", "\udcff"), "is not UTF-8: give its bytes, after 0x"),
+        (("split", "x" * 401), "longer than the limit of 400 bytes"),
+        (("merge", "0x1"), "not valid hexadecimal"),
+        (("split", "\udcff"), "is not valid UTF-8; write its bytes in hexadecimal after 0x"),
     ],
 )
-def test_what_no_cluster_could_follow_is_refused_before_it_is_asked(command, why):
+def test_invalid_argument_is_rejected_before_connecting(command, message):
     result = run(*command, "--at", f"127.0.0.1:{free_ports(1)[0]}")
     assert result.exit_code == 2
-    assert why in result.output
+    assert message in result.output
 
 
 @pytest.mark.parametrize(
@@ -101,7 +100,7 @@ def test_what_no_cluster_could_follow_is_refused_before_it_is_asked(command, why
         ("recommission", "1"),
     ],
 )
-def test_nobody_answers_is_told_in_one_line(command):
+def test_unreachable_cluster_is_a_one_line_error(command):
     result = run(*command, "--at", f"127.0.0.1:{free_ports(1)[0]}")
     assert result.exit_code == 1
     assert result.output.startswith("Error: ")
@@ -109,7 +108,7 @@ def test_nobody_answers_is_told_in_one_line(command):
 
 
 @pytest.mark.parametrize("listen", ["0.0.0.0:4480", "10.0.0.1:4480"])
-def test_beyond_loopback_needs_tls_or_a_loud_word(tmp_path, listen):
+def test_non_loopback_address_requires_tls_or_insecure(tmp_path, listen):
     result = run("start", "--data", str(tmp_path / "n"), "--listen", listen)
     assert result.exit_code == 1
     assert "--tls-dir" in result.output
@@ -118,33 +117,36 @@ def test_beyond_loopback_needs_tls_or_a_loud_word(tmp_path, listen):
 
 
 @pytest.mark.parametrize("listen", ["nowhere", "127.0.0.1:", "127.0.0.1:99999", ":::4480"])
-def test_an_address_that_is_none_is_told(tmp_path, listen):
+def test_start_rejects_an_invalid_listen_address(tmp_path, listen):
     result = run("start", "--data", str(tmp_path / "n"), "--listen", listen)
     assert result.exit_code == 1
     assert listen in result.output
     assert not (tmp_path / "n").exists()
 
 
-def test_a_node_warns_of_its_certificate_and_goes_on(tmp_path):
+def test_start_warns_of_an_expired_certificate_and_continues(tmp_path):
     create_ca(tmp_path / "authority")
     create_certificate(tmp_path / "authority", tmp_path / "tls", days=0)
     address = f"127.0.0.1:{free_ports(1)[0]}"
     arguments = ("--data", str(tmp_path / "n"), "--listen", address, "--tls-dir", str(tmp_path / "tls"))
     result = run("start", *arguments, "--join", address)
-    assert "node.crt has ended: make a new one" in result.output
-    assert result.output.splitlines()[-1].startswith(f"Error: {address} is this node's own address")
+    assert "node.crt has expired: renew it" in result.output
+    assert result.output.splitlines()[-1].startswith(
+        f"Error: cannot join through {address}, which is this node's own address"
+    )
 
 
-def test_a_node_cannot_join_itself(tmp_path):
+def test_node_cannot_join_itself(tmp_path):
     address = f"127.0.0.1:{free_ports(1)[0]}"
     result = run("start", "--data", str(tmp_path / "n"), "--listen", address, "--join", address)
     assert (result.exit_code, result.output) == (
         1,
-        f"Error: {address} is this node's own address: --join names another node, of the cluster\n",
+        f"Error: cannot join through {address}, which is this node's own address; set --join to a node that "
+        "is already in the cluster\n",
     )
 
 
-def test_text_from_data_is_made_harmless():
+def test_control_characters_in_keys_are_escaped():
     assert escape_control_chars("a\x1b[31mb\x07") == "a\\x1b[31mb\\x07"
     assert format_key(b"\xff\x00") == "0xff00"
     assert format_range_key(b"\x10") == "·"
@@ -152,14 +154,14 @@ def test_text_from_data_is_made_harmless():
     assert format_range_key(b"\x01") == "system:"
 
 
-def test_sizes_have_units_that_fit():
-    assert [shown.format_size(size) for size in (0, 1023, 1024, 5 << 20, 1 << 50)] == [
+def test_sizes_are_formatted_with_binary_units():
+    assert [output.format_size(size) for size in (0, 1023, 1024, 5 << 20, 1 << 50)] == [
         "0 B", "1023 B", "1.0 KiB", "5.0 MiB", "1024.0 TiB",
     ]  # fmt: skip
 
 
-def test_json_is_json(capsys):
-    shown.print_json({"key": "ä\n"})
+def test_print_json_writes_valid_json(capsys):
+    output.print_json({"key": "ä\n"})
     assert json.loads(capsys.readouterr().out) == {"key": "ä\n"}
 
 
@@ -167,69 +169,72 @@ def test_json_is_json(capsys):
 def address(tmp_path_factory):
     with argosy.open(tmp_path_factory.mktemp("node") / "data", listen="127.0.0.1:0") as db:
         db["a\x1b[31m"] = b"1"
-        yield db._runner.engine.transport._listener.address
+        yield db._runner.loop.transport._listener.address
 
 
-def asked(address, *command):
+def run_json(address, *command):
     result = run(*command, "--at", address, "--json")
-    assert result.exit_code == 0, result.uncommon_ready
+    assert result.exit_code == 0, result.output
     return json.loads(result.output)
 
 
-def test_status(address):
+def test_status_of_a_healthy_single_node(address):
     result = run("status", "--at", address)
     assert result.exit_code == 0
-    assert result.output.splitlines() == ["healthy: 1 node, 1 range", "0 more nodes may die before some range stops"]
-    assert asked(address, "status")["healthy"] is True
+    assert result.output.splitlines() == [
+        "healthy: 1 node, 1 range",
+        "tolerates 0 more node failures before a range becomes unavailable",
+    ]
+    assert run_json(address, "status")["healthy"] is True
 
 
-def test_the_status_says_how_far_back_snapshots_reach_where_that_is_not_as_usual(address, tmp_path):
-    assert asked(address, "status")["kept_seconds"] == 3_600
+def test_status_shows_a_non_default_retention_period(address, tmp_path):
+    assert run_json(address, "status")["kept_seconds"] == 3_600
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0", retention_seconds=90) as db:
-        told = run("status", "--at", db._runner.engine.transport._listener.address).output
-    assert told.splitlines()[-1] == "snapshots, at any replica, surely reach 90 s back"
+        text = run("status", "--at", db._runner.loop.transport._listener.address).output
+    assert text.splitlines()[-1] == "retention period: snapshots can read at least 90 s into the past at every replica"
 
 
-def test_the_status_names_splits_and_merges(monkeypatch):
+def test_status_lists_splits_and_merges_in_progress(monkeypatch):
     splitting = ((2, False), (3, True), (4, False))
-    found = ClusterStatusResponse(
+    status = ClusterStatusResponse(
         True, 1, 3, 9, (), (), (), (), 0, 0, 0, 5, splitting, ((7, 5),), 3_600.0, ClusterSettings()
     )
-    monkeypatch.setattr(AdminSession, "request", lambda session, message: found)
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: status)
     assert run("status").output.splitlines()[2:] == [
-        "5 groups being changed",
+        "changes in progress in 5 Raft groups",
         "being split: ranges 2, 4",
         "being split by load, if a key divides the requests: range 3",
-        "range 5 is joining range 7, and is frozen until that is done or given up",
+        "range 5 is merging into range 7, and is frozen until the merge completes or is aborted",
     ]
-    told = asked("nowhere:1", "status")
-    assert (told["splitting"][1], told["merging"]) == ({"range": 3, "by_load": True}, [{"range": 5, "into": 7}])
+    document = run_json("nowhere:1", "status")
+    assert (document["splitting"][1], document["merging"]) == ({"range": 3, "by_load": True}, [{"range": 5, "into": 7}])
 
 
-def test_the_status_says_what_is_wrong_and_what_helps(monkeypatch):
-    found = ClusterStatusResponse(
+def test_unhealthy_status_lists_problems_and_remedies(monkeypatch):
+    status = ClusterStatusResponse(
         False, 0, 3, 1, (2, 3), (1,), ((3, 1),), (), 0, 2, 1, 0, (), (), 3_600.0, ClusterSettings()
     )
-    monkeypatch.setattr(AdminSession, "request", lambda session, message: found)
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: status)
     result = run("status")
     assert (result.exit_code, result.output.splitlines()) == (
         1,
         [
             "NOT HEALTHY: 3 nodes, 1 range",
-            "0 more nodes may die before some range stops",
-            "silent nodes: 2, 3; start them, or see `argosy decommission`",
-            "draining nodes: 1; stopping one that still runs counts as a death",
-            "node 3 is leaving: 1 replica left there",
-            "2 of 2 groups (group 0, and one for each range) have no live majority; "
-            "if it never comes back, see `argosy recover`",
+            "tolerates 0 more node failures before a range becomes unavailable",
+            "silent nodes: 2, 3; start them, or remove them with `argosy decommission`",
+            "draining nodes: 1; stopping one still counts as a node failure",
+            "node 3 is being decommissioned: 1 replica left",
+            "no live majority: 2 of 2 Raft groups (the ranges and the placement driver); if the nodes are "
+            "lost, see `argosy recover`",
             "1 range without a known leader",
         ],
     )
 
 
-def test_a_narrow_table_has_all_that_a_wide_one_has(capsys):
+def test_narrow_table_wraps_cells_without_truncating(capsys):
     console = Console(width=30)
-    console.print(shown.make_table("", ("node", "address", "state"), [(1, "192.168.100.1:24480", "decommissioned")]))
+    console.print(output.make_table("", ("node", "address", "state"), [(1, "192.168.100.1:24480", "decommissioned")]))
     cells = [line.split("│") for line in capsys.readouterr().out.splitlines() if "│" in line]
     assert ["".join(row[column].strip() for row in cells) for column in (2, 3)] == [
         "192.168.100.1:24480",
@@ -237,115 +242,115 @@ def test_a_narrow_table_has_all_that_a_wide_one_has(capsys):
     ]
 
 
-def test_nodes(address):
-    assert [row["address"] for row in asked(address, "nodes")] == [address]
+def test_nodes_lists_the_node_address(address):
+    assert [row["address"] for row in run_json(address, "nodes")] == [address]
     assert address in run("nodes", "--at", address).output
 
 
-def test_no_room_for_the_answer_is_told_in_one_line(address):
+def test_full_output_device_is_a_one_line_error(address):
     with open("/dev/full", "wb") as full:
         command = [sys.executable, "-m", "argosy.cli", "nodes", "--at", address]
-        ended = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, check=False)
-    told = "Error: there is no room for what is to be written: No space left on device\n"
-    assert (ended.returncode, ended.stderr) == (1, told)
+        result = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, check=False)
+    expected = "Error: write failed because there is not enough disk space: No space left on device\n"
+    assert (result.returncode, result.stderr) == (1, expected)
 
 
 @pytest.mark.parametrize("words", ["nodes --at", "sql -c 'SELECT 1' --connect"])
-def test_a_closed_input_or_output_is_no_error(address, words):
+def test_closed_stdin_and_stdout_are_not_an_error(address, words):
     command = f"exec {sys.executable} -m argosy.cli {words} {address} <&- >&-"
-    ended = subprocess.run(["sh", "-c", command], stderr=subprocess.PIPE, text=True, check=False)
-    assert (ended.returncode, ended.stderr) == (0, "")
+    result = subprocess.run(["sh", "-c", command], stderr=subprocess.PIPE, text=True, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
 
 
-def test_a_node_without_a_place_for_its_log_serves(tmp_path):
-    at = f"127.0.0.1:{free_ports(1)[0]}"
-    command = f"exec {sys.executable} -m argosy.cli start --data {tmp_path / 'data'} --listen {at} 2>&-"
+def test_node_serves_with_stderr_closed(tmp_path):
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    command = f"exec {sys.executable} -m argosy.cli start --data {tmp_path / 'data'} --listen {address} 2>&-"
     served = False
     with subprocess.Popen(["sh", "-c", command]) as node:
         while node.poll() is None and not served:
-            with suppress(AddressError), argosy.connect(at) as db:
+            with suppress(AddressError), argosy.connect(address) as db:
                 served = db.get("a") is None
         node.terminate()
     assert (served, node.returncode) == (True, 0)
 
 
-def test_rules_are_shown_and_each_option_changes_one(address):
-    before = asked(address, "rules")
-    assert before == asked(address, "status")["rules"]
+def test_rules_shows_settings_and_each_option_changes_one(address):
+    before = run_json(address, "rules")
+    assert before == run_json(address, "status")["rules"]
     assert (before["split_load"], before["split_bytes"]) == (0, 64 << 20)
-    shown = run("rules", "--at", address).output
-    assert "64.0 MiB" in shown
-    assert "never" in shown
-    after = asked(address, "rules", "--split-load", "2500", "--dead-seconds", "90")
-    assert after == {**before, "split_load": 2500, "dead_milliseconds": 90_000} == asked(address, "rules")
+    table = run("rules", "--at", address).output
+    assert "64.0 MiB" in table
+    assert " off " in table
+    after = run_json(address, "rules", "--split-load", "2500", "--dead-seconds", "90")
+    assert after == {**before, "split_load": 2500, "dead_milliseconds": 90_000} == run_json(address, "rules")
     assert "2500 requests/s" in run("rules", "--at", address).output
     refused = run("rules", "--replicas", "4", "--at", address)
     assert refused.exit_code == 1
-    assert refused.output == "Error: a group has 1, 3, 5 or 7 replicas, not 4\n"
-    assert asked(address, "rules") == after
-    undone = asked(address, "rules", "--split-load", "0", "--dead-seconds", "300")
-    assert undone == before
+    assert refused.output == "Error: the number of replicas must be 1, 3, 5 or 7, not 4\n"
+    assert run_json(address, "rules") == after
+    restored = run_json(address, "rules", "--split-load", "0", "--dead-seconds", "300")
+    assert restored == before
 
 
-def test_a_split_shows_in_ranges(address):
-    before = len(asked(address, "ranges"))
+def test_split_appears_in_ranges_with_its_key_escaped(address):
+    before = len(run_json(address, "ranges"))
     result = run("split", "b\x1b", "--at", address)
-    assert result.exit_code == 0, result.uncommon_ready
+    assert result.exit_code == 0, result.output
     assert "\x1b" not in result.output
-    after = asked(address, "ranges")
+    after = run_json(address, "ranges")
     assert len(after) == before + 1
     assert "b\\x1b" in [row["start"] for row in after]
-    shown = run("ranges", "--at", address).output
-    assert "b\\x1b" in shown
-    assert "\x1b" not in shown
+    table = run("ranges", "--at", address).output
+    assert "b\\x1b" in table
+    assert "\x1b" not in table
 
 
 @pytest.mark.parametrize("charset", ["ascii", "latin-1"])
-def test_what_an_output_cannot_show_is_escaped(address, charset):
-    def told(*command):
+def test_characters_outside_the_output_encoding_are_escaped(address, charset):
+    def output_of(*command):
         return CliRunner(charset=charset).invoke(main, [*command, "--at", address]).output
 
     assert run("split", f"€{charset}", "--at", address).exit_code == 0
-    assert f"\\u20ac{charset}" in told("ranges")
-    assert f"€{charset}" in [row["start"] for row in json.loads(told("ranges", "--json"))]
+    assert f"\\u20ac{charset}" in output_of("ranges")
+    assert f"€{charset}" in [row["start"] for row in json.loads(output_of("ranges", "--json"))]
 
 
-def test_a_merge_undoes_a_split(address):
+def test_merge_undoes_a_split(address):
     assert run("split", "m", "--at", address).exit_code == 0
-    before = [row["start"] for row in asked(address, "ranges")]
+    before = [row["start"] for row in run_json(address, "ranges")]
     result = run("merge", "m", "--at", address)
     assert result.output.splitlines() == ["merged at m"]
-    after = [row["start"] for row in asked(address, "ranges")]
+    after = [row["start"] for row in run_json(address, "ranges")]
     assert "m" in before
     assert after == [each for each in before if each != "m"]
-    assert "no range begins" in run("merge", "m", "--at", address).output
+    assert "no range starts at m" in run("merge", "m", "--at", address).output
 
 
-@pytest.mark.parametrize("patience", [60.0, 0.0])
-def test_an_order_waits_until_another_change_is_over(monkeypatch, patience):
-    early = Refused("range 1 is being changed", retryable=True)
-    replies = [early, early, early, Done()]
+@pytest.mark.parametrize("timeout", [60.0, 0.0])
+def test_retryable_refusal_is_retried_until_the_timeout(monkeypatch, timeout):
+    refusal = Refused("range 1 is being changed", retryable=True)
+    replies = [refusal, refusal, refusal, Done()]
 
-    def control(*_):
+    def admin_request(*_):
         yield from ()
         return replies.pop(0)
 
-    monkeypatch.setattr(ClusterConnection, "admin_request", control)
+    monkeypatch.setattr(ClusterConnection, "admin_request", admin_request)
     monkeypatch.setattr(admin_client, "RETRY_INTERVAL_SECONDS", 0.0)
-    monkeypatch.setattr(admin_client, "RETRY_TIMEOUT_SECONDS", patience)
-    result = run("split", "m")
-    told = (0, "split at m\n") if patience else (1, "Error: range 1 is being changed\n")
-    assert (result.exit_code, result.output) == told
+    monkeypatch.setattr(admin_client, "RETRY_TIMEOUT_SECONDS", timeout)
+    result = run("split", "m", "--at", f"127.0.0.1:{free_ports(1)[0]}")
+    expected = (0, "split at m\n") if timeout else (1, "Error: range 1 is being changed\n")
+    assert (result.exit_code, result.output) == expected
 
 
-def test_the_only_node_neither_drains_nor_goes(address):
-    for order in ("drain", "decommission"):
-        result = run(order, "1", "--yes", "--at", address)
+def test_only_node_cannot_be_drained_or_decommissioned(address):
+    for operation in ("drain", "decommission"):
+        result = run(operation, "1", "--yes", "--at", address)
         assert (result.exit_code, result.output.splitlines()[-1]) == (
             1,
-            "Error: node 1 is the only node: add another first",
+            "Error: node 1 is the only node; add another node first",
         )
-    assert [row["state"] for row in asked(address, "nodes")] == ["up"]
+    assert [row["state"] for row in run_json(address, "nodes")] == ["up"]
 
 
 @pytest.mark.parametrize(
@@ -360,14 +365,14 @@ def test_the_only_node_neither_drains_nor_goes(address):
         ("undrain", "9"),
     ],
 )
-def test_what_cannot_be_done_is_told_in_one_line(address, command):
+def test_impossible_command_fails_without_a_traceback(address, command):
     result = run(*command, "--at", address)
     assert result.exit_code in (1, 2)
     assert result.output.splitlines()[-1].startswith("Error: ")
     assert "Traceback" not in result.output
 
 
-def test_the_bench_is_started_with_its_arguments_as_they_are(monkeypatch):
+def test_bench_receives_its_arguments_unchanged(monkeypatch):
     started = []
     monkeypatch.setattr("os.execve", lambda program, command, _: started.append((program, command)))
     assert CliRunner().invoke(main, ["bench", "kv", "--nodes", "1", "--help"]).exit_code == 0

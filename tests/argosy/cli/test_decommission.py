@@ -1,4 +1,4 @@
-"""Drain and decommission at the command line: what is shown, asked, ordered and waited for."""
+"""Tests of `argosy drain` and `argosy decommission`: the plan, the confirmation, the request and the wait."""
 
 import json
 
@@ -21,185 +21,190 @@ from argosy.txn.protocol.errors import Unavailable
 POSSIBLE = NodePlanResponse(
     3, "decommission", "up", False, 100, 12, 4, 3 << 20, 0, ((1, 5, 1 << 20), (4, 7, 2 << 20)), 1, 1, 0, (), ""
 )
-STUCK = ((0, "no place"), (7, "no place"), (9, "no majority"))
+BLOCKED = ((0, "no place"), (7, "no place"), (9, "no majority"))
 IMPOSSIBLE = NodePlanResponse(
-    3, "decommission", "up", False, 100, 12, 4, 0, 0, (), 1, 0, 5, STUCK, "node 3 cannot: no place"
+    3, "decommission", "up", False, 100, 12, 4, 0, 0, (), 1, 0, 5, BLOCKED, "node 3 cannot: no place"
 )
 DRAIN = NodePlanResponse(3, "drain", "up", False, 100, 12, 4, 0, 1, ((1, 4, 0),), 1, 0, 0, (), "")
 
 
-class Told:
-    """A cluster that answers orders as it is told, and ends what is waited for at once."""
+class FakeCluster:
+    """A cluster that returns a fixed plan, accepts every operation, and completes it immediately."""
 
     def __init__(self, monkeypatch, plan):
-        self.asked = []
+        self.requests = []
 
-        def ask(session, message):
-            self.asked.append(message)
+        def request(session, message):
+            self.requests.append(message)
             return plan if isinstance(message, GetNodePlan) else Done()
 
-        monkeypatch.setattr(AdminSession, "request", ask)
-        monkeypatch.setattr(decommission, "_wait_with_progress", lambda session, wish: self.asked.append("wait"))
+        monkeypatch.setattr(AdminSession, "request", request)
+        monkeypatch.setattr(decommission, "_wait_with_progress", lambda session, options: self.requests.append("wait"))
 
     def run(self, *arguments):
         return CliRunner().invoke(main, arguments)
 
 
-def test_a_plan_is_only_shown(monkeypatch):
-    told = Told(monkeypatch, POSSIBLE)
-    result = told.run("decommission", "3", "--plan")
+def test_plan_option_only_prints_the_plan(monkeypatch):
+    cluster = FakeCluster(monkeypatch, POSSIBLE)
+    result = cluster.run("decommission", "3", "--plan")
     assert result.exit_code == 0
-    assert told.asked == [GetNodePlan(3, "decommission")]
+    assert cluster.requests == [GetNodePlan(3, "decommission")]
     assert result.output.splitlines() == [
-        "decommission node 3, which is up:",
+        "plan to decommission node 3 (up):",
         "  12 replicas to move, 3.0 MiB to copy",
-        "  4 ranges led from there will be led from other nodes",
+        "  4 leaders to transfer to other nodes",
         "  to node 1: about 5 replicas, 1.0 MiB",
         "  to node 4: about 7 replicas, 2.0 MiB",
-        "  more nodes that may die before some range stops: 1, afterwards 1",
-        "  until the last replica has gone, `argosy recommission 3` takes it back; then it is for ever",
+        "  node failures tolerated: 1 now, 1 afterwards",
+        "  removal is permanent; until the last replica moves, `argosy recommission 3` cancels it",
     ]
 
 
-def test_without_a_terminal_nothing_is_done_before_a_yes(monkeypatch):
-    told = Told(monkeypatch, POSSIBLE)
-    result = told.run("decommission", "3")
+def test_yes_is_required_without_a_terminal(monkeypatch):
+    cluster = FakeCluster(monkeypatch, POSSIBLE)
+    result = cluster.run("decommission", "3")
     assert result.exit_code == EXIT_NOT_CONFIRMED == 3
-    assert told.asked == [GetNodePlan(3, "decommission")]
-    assert result.output.endswith("nothing was done: --yes goes on without asking\n")
-    assert json.loads(told.run("decommission", "3", "--json").stdout)["replicas"] == 12
+    assert cluster.requests == [GetNodePlan(3, "decommission")]
+    assert result.output.endswith("not confirmed, so nothing was changed; pass --yes to skip the confirmation\n")
+    assert json.loads(cluster.run("decommission", "3", "--json").stdout)["replicas"] == 12
 
 
-def test_a_yes_orders_and_waits(monkeypatch):
-    told = Told(monkeypatch, POSSIBLE)
-    result = told.run("decommission", "3", "--yes")
+def test_yes_starts_the_operation_and_waits_unless_no_wait(monkeypatch):
+    cluster = FakeCluster(monkeypatch, POSSIBLE)
+    result = cluster.run("decommission", "3", "--yes")
     assert result.exit_code == 0
-    assert told.asked == [GetNodePlan(3, "decommission"), AdminNodeOperation(3, "decommission"), "wait"]
-    assert "node 3 is removed" in result.output.splitlines()[-1]
-    told.asked.clear()
-    result = told.run("decommission", "3", "--yes", "--no-wait", "--json")
-    assert told.asked == [GetNodePlan(3, "decommission"), AdminNodeOperation(3, "decommission")]
+    assert cluster.requests == [GetNodePlan(3, "decommission"), AdminNodeOperation(3, "decommission"), "wait"]
+    assert "node 3 has been removed" in result.output.splitlines()[-1]
+    cluster.requests.clear()
+    result = cluster.run("decommission", "3", "--yes", "--no-wait", "--json")
+    assert cluster.requests == [GetNodePlan(3, "decommission"), AdminNodeOperation(3, "decommission")]
     assert "node 3 is leaving" in json.loads(result.stdout)["done"]
 
 
-def test_what_is_impossible_is_told_and_not_ordered(monkeypatch):
-    told = Told(monkeypatch, IMPOSSIBLE)
-    result = told.run("decommission", "3", "--yes")
+def test_impossible_plan_is_explained_and_not_started(monkeypatch):
+    cluster = FakeCluster(monkeypatch, IMPOSSIBLE)
+    result = cluster.run("decommission", "3", "--yes")
     assert result.exit_code == 1
-    assert told.asked == [GetNodePlan(3, "decommission")]
+    assert cluster.requests == [GetNodePlan(3, "decommission")]
     assert result.output.splitlines() == [
-        "decommission node 3, which is up:",
-        "  4 leaders and 12 replicas there",
+        "plan to decommission node 3 (up):",
+        "  the node holds 4 leaders and 12 replicas",
         "  groups 0, 7: no place",
         "  group 9: no majority",
         "  and 2 more",
         "Error: node 3 cannot: no place",
     ]
-    assert told.run("decommission", "3", "--plan").exit_code == 1
-    assert json.loads(told.run("decommission", "3", "--plan", "--json").stdout)["possible"] is False
+    assert cluster.run("decommission", "3", "--plan").exit_code == 1
+    assert json.loads(cluster.run("decommission", "3", "--plan", "--json").stdout)["possible"] is False
 
 
-def test_a_drain_tells_what_may_die_while_the_node_is_stopped(monkeypatch):
-    told = Told(monkeypatch, DRAIN)
-    result = told.run("drain", "3", "--yes")
+def test_drain_plan_shows_fault_tolerance_while_stopped(monkeypatch):
+    cluster = FakeCluster(monkeypatch, DRAIN)
+    result = cluster.run("drain", "3", "--yes")
     assert result.output.splitlines() == [
-        "drain node 3, which is up:",
-        "  4 ranges led from there will be led from other nodes",
-        "  12 replicas there will stay",
-        "  1 range not counted fully, as nothing is known yet: ask again soon",
-        "  to node 1: about 4 ranges led",
-        "  more nodes that may die before some range stops: 1, while it is stopped 0",
-        "node 3 leads nothing: it may be stopped",
+        "plan to drain node 3 (up):",
+        "  4 leaders to transfer to other nodes",
+        "  12 replicas will stay on the node",
+        "  these figures are incomplete: no report yet from 1 range; try again shortly",
+        "  to node 1: about 4 leaders",
+        "  node failures tolerated: 1 now, 0 while the node is stopped",
+        "node 3 has no leaders left and can be stopped",
     ]
 
 
-def test_a_dead_node_is_called_dead():
+def test_plan_reports_a_dead_node():
     dead = NodePlanResponse(3, "decommission", "up", True, 400_000, 1, 0, 5, 0, (), 0, 1, 0, (), "")
-    assert format_plan(dead)[0] == "decommission node 3, which is dead, and was last heard 6 min ago:"
-    assert any("made anew from the others'" in line for line in format_plan(dead))
+    assert format_plan(dead)[0] == "plan to decommission node 3 (dead, last heartbeat 6 min ago):"
+    assert any("rebuilt from those on other nodes" in line for line in format_plan(dead))
 
 
-def test_who_leaves_already_is_watched_without_a_question(monkeypatch):
-    told = Told(monkeypatch, NodePlanResponse(3, "decommission", "leaving", False, 0, 2, 0, 5, 0, (), 1, 1, 0, (), ""))
-    assert told.run("decommission", "3").exit_code == 0
-    assert told.asked[-1] == "wait"
+def test_decommission_in_progress_needs_no_confirmation(monkeypatch):
+    cluster = FakeCluster(
+        monkeypatch, NodePlanResponse(3, "decommission", "leaving", False, 0, 2, 0, 5, 0, (), 1, 1, 0, (), "")
+    )
+    assert cluster.run("decommission", "3").exit_code == 0
+    assert cluster.requests[-1] == "wait"
 
 
-def test_an_interrupt_says_that_it_goes_on(monkeypatch):
-    told = Told(monkeypatch, POSSIBLE)
+def test_ctrl_c_reports_that_the_operation_continues(monkeypatch):
+    cluster = FakeCluster(monkeypatch, POSSIBLE)
 
-    def interrupt(session, wish):
+    def interrupt(session, options):
         raise KeyboardInterrupt
 
     monkeypatch.setattr(decommission, "_wait_with_progress", interrupt)
-    result = told.run("decommission", "3", "--yes")
+    result = cluster.run("decommission", "3", "--yes")
     assert result.exit_code == 130
-    assert "it goes on in the cluster: `argosy recommission 3` takes it back" in result.output
+    assert "the operation continues in the cluster; run `argosy recommission 3` to cancel it" in result.output
 
 
-@pytest.mark.parametrize("order", ["undrain", "recommission"])
-def test_a_node_is_taken_back(monkeypatch, order):
-    told = Told(monkeypatch, None)
-    assert told.run(order, "3").output == "node 3 is up\n"
-    assert told.asked == [AdminNodeOperation(3, order)]
+@pytest.mark.parametrize("operation", ["undrain", "recommission"])
+def test_undrain_and_recommission_return_the_node_to_service(monkeypatch, operation):
+    cluster = FakeCluster(monkeypatch, None)
+    assert cluster.run(operation, "3").output == "node 3 is up\n"
+    assert cluster.requests == [AdminNodeOperation(3, operation)]
 
 
-# -- waiting ---------------------------------------------------------------------------------------------------------
+# -- Waiting for completion ------------------------------------------------------------------------------------------
 
 
-def wish(order):
-    return DecommissionOptions(3, order, plan_only=False, assume_yes=True, wait=True)
+def options_for(operation):
+    return DecommissionOptions(3, operation, plan_only=False, assume_yes=True, wait=True)
 
 
-class Answers:
-    """A connection to a group 0 that gives these answers, one after the other; None is silence."""
+class FakeConnection:
+    """A connection to a placement driver that returns the given replies in order. None stands for a timeout."""
 
-    def __init__(self, *answers):
-        self.answers = list(answers)
+    def __init__(self, *replies):
+        self.replies = list(replies)
         self.core = self.router = self
 
     def call_pd(self, message, timeout):
-        return self.answers.pop(0)
+        return self.replies.pop(0)
         yield
 
     def no_response_error(self):
-        return Unavailable("nobody")
+        return Unavailable("no response")
 
 
-def followed(order, *answers):
-    told = []
-    for _ in decommission._poll_until_done(Answers(*answers), wish(order), lambda count, text: told.append(text)):
+def progress_lines(operation, *replies):
+    lines = []
+    connection = FakeConnection(*replies)
+    for _ in decommission._poll_until_done(connection, options_for(operation), lambda count, text: lines.append(text)):
         pass
-    return told
+    return lines
 
 
-def test_a_decommission_is_over_when_the_node_is_removed():
-    answers = (
+def test_decommission_completes_when_the_node_is_removed():
+    replies = (
         DrainProgressResponse("leaving", 2, 2048, 1, 0),
         None,
         DrainProgressResponse("leaving", 0, 0, 0, 0),
         DrainProgressResponse("removed", 0, 0, 0, 0),
     )
-    assert followed("decommission", *answers) == ["2 replicas left, 2.0 KiB", *["0 replicas left, 0 B"] * 2]
+    assert progress_lines("decommission", *replies) == ["2 replicas left, 2.0 KiB", *["0 replicas left, 0 B"] * 2]
 
 
-def test_a_drain_is_over_when_all_is_known_to_be_led_elsewhere():
-    answers = (
+def test_drain_completes_when_all_leaders_are_known_elsewhere():
+    replies = (
         DrainProgressResponse("draining", 2, 9, 1, 0),
         DrainProgressResponse("draining", 2, 9, 0, 2),
         DrainProgressResponse("draining", 2, 9, 0, 0),
     )
-    assert len(followed("drain", *answers)) == 3
+    assert len(progress_lines("drain", *replies)) == 3
 
 
-def test_another_order_ends_the_wait():
-    with pytest.raises(click.ClickException, match="it is up"):
-        followed("decommission", DrainProgressResponse("leaving", 2, 9, 1, 0), DrainProgressResponse("up", 2, 9, 1, 0))
+def test_state_change_or_refusal_ends_the_wait():
+    with pytest.raises(click.ClickException, match="changed the state of node 3 to up"):
+        progress_lines(
+            "decommission", DrainProgressResponse("leaving", 2, 9, 1, 0), DrainProgressResponse("up", 2, 9, 1, 0)
+        )
     with pytest.raises(click.ClickException, match="gone"):
-        followed("drain", Refused("gone"))
-    assert is_done(wish("decommission"), DrainProgressResponse("removed", 0, 0, 0, 0), lambda count, text: None)
+        progress_lines("drain", Refused("gone"))
+    assert is_done(options_for("decommission"), DrainProgressResponse("removed", 0, 0, 0, 0), lambda count, text: None)
 
 
-def test_a_long_silence_ends_the_wait():
+def test_too_many_timeouts_end_the_wait():
     with pytest.raises(Unavailable):
-        followed("drain", *[None] * (decommission.TIMEOUTS_MAX + 1))
+        progress_lines("drain", *[None] * (decommission.TIMEOUTS_MAX + 1))

@@ -1,10 +1,10 @@
-"""What the log of a node says of other nodes: what lasts, once, and that it is over."""
+"""Tests of `PeerMonitor`, which logs each lasting connection problem once, and logs its end."""
 
 from argosy.cli.support.monitors import PeerMonitor
 
 
-class Log:
-    """The lines, each with its reason."""
+class FakeLog:
+    """A log that records each message with its reason."""
 
     def __init__(self) -> None:
         self.lines: list[tuple[str, str]] = []
@@ -20,50 +20,53 @@ class Log:
         return lines
 
 
-def missed(reach: PeerMonitor, why: str, looks: int) -> None:
-    for _ in range(looks):
+def fail_dials(monitor: PeerMonitor, why: str, polls: int) -> None:
+    for _ in range(polls):
         for _ in range(5):
-            reach.on_transport_event("link closed", link=1, node=2, up=False, why=why)
-            reach.on_transport_event("link closed", link=2, node=0, up=False, why="a client's trouble")
-        reach.poll({3})
+            monitor.on_transport_event("link closed", link=1, node=2, up=False, why=why)
+            monitor.on_transport_event("link closed", link=2, node=0, up=False, why="a client's error")
+        monitor.poll({3})
 
 
-def test_a_restart_is_not_told():
-    log = Log()
-    reach = PeerMonitor(log)
+def test_peer_restart_is_not_logged():
+    log = FakeLog()
+    monitor = PeerMonitor(log)
     for _ in range(3):
-        reach.on_transport_event("link closed", link=1, node=2, up=True, why="the other side closed it")
-        missed(reach, "refused", 2)
-        reach.poll({2, 3})
+        monitor.on_transport_event("link closed", link=1, node=2, up=True, why="the other side closed it")
+        fail_dials(monitor, "refused", 2)
+        monitor.poll({2, 3})
     assert log.take() == []
 
 
-def test_a_dial_that_was_not_made_again_is_not_told():
-    log = Log()
-    reach = PeerMonitor(log)
-    missed(reach, "refused", 1)
+def test_failed_dial_without_a_retry_is_not_logged():
+    log = FakeLog()
+    monitor = PeerMonitor(log)
+    fail_dials(monitor, "refused", 1)
     for _ in range(10):
-        reach.poll({3})
+        monitor.poll({3})
     assert log.take() == []
 
 
-def test_each_reason_is_told_once_until_the_node_is_reached_again():
-    log = Log()
-    reach = PeerMonitor(log)
+def test_each_reason_is_logged_once_until_the_peer_reconnects():
+    log = FakeLog()
+    monitor = PeerMonitor(log)
     for why in ("refused", "late\x1b", "refused"):
-        missed(reach, why, 5)
-    assert log.take() == [("node 2 cannot be reached", "refused"), ("node 2 cannot be reached", "late\\x1b")]
-    reach.poll({2, 3})
-    reach.poll({2, 3})
-    assert log.take() == [("node 2 is reached again", "")]
-    missed(reach, "refused", 5)
-    assert log.take() == [("node 2 cannot be reached", "refused")]
+        fail_dials(monitor, why, 5)
+    assert log.take() == [("node 2 is unreachable", "refused"), ("node 2 is unreachable", "late\\x1b")]
+    monitor.poll({2, 3})
+    monitor.poll({2, 3})
+    assert log.take() == [("node 2 is reachable again", "")]
+    fail_dials(monitor, "refused", 5)
+    assert log.take() == [("node 2 is unreachable", "refused")]
 
 
-def test_links_that_this_side_gives_up_are_told():
-    log = Log()
-    reach = PeerMonitor(log)
+def test_abnormal_close_and_listener_failure_are_logged():
+    log = FakeLog()
+    monitor = PeerMonitor(log)
     for _ in range(2):
-        reach.on_transport_event("link closed", link=1, node=2, up=True, why="its outbox is full")
-    reach.on_transport_event("no link accepted", why="too many")
-    assert log.take() == [("the link to node 2 breaks", "its outbox is full"), ("no link accepted", "too many")]
+        monitor.on_transport_event("link closed", link=1, node=2, up=True, why="the send buffer is full")
+    monitor.on_transport_event("cannot accept connections", why="too many")
+    assert log.take() == [
+        ("lost the connection to node 2", "the send buffer is full"),
+        ("cannot accept connections", "too many"),
+    ]

@@ -1,7 +1,7 @@
-"""`argosy recover` on real directories: a node whose majority is gone begins again, whenever it is cut short.
+"""Tests of `argosy recover` on real data directories, including recoveries that are interrupted at each step.
 
-A cluster of one is made to look like one of three: a configuration with two more voters, who never lived, is put at the
-end of its logs.
+A single-node cluster is made to look like the survivor of three nodes: a configuration with two more voters, which
+never existed, is appended to its logs.
 """
 
 import json
@@ -27,56 +27,57 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.state.split import Split
 from argosy.ranges.state.state_machine import pack_entry_header
 
-THREE = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
+THREE_VOTERS = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 ROWS = {b"%03d" % number: b"value %d" % number for number in range(100)}
 TERM = 50
 
 
-class Cut(Exception):
-    """Somebody pulled the plug."""
+class PowerLoss(Exception):
+    """A simulated power failure."""
 
 
-def strand(data: Path) -> Path:
-    """A node of three whose others are lost; the last of its rows are in its log only."""
+def create_survivor(data: Path) -> Path:
+    """Create the data directory of the only survivor of three nodes. Its latest rows are only in its log."""
     with argosy.open(data.parent / "open") as db:
         for key, value in ROWS.items():
             db[key] = value
-        shutil.copytree(data.parent / "open", data)  # as a power cut leaves it: the rows' commit is to come
+        # Copy the directory as a power failure would leave it, before the rows are flushed to the state store.
+        shutil.copytree(data.parent / "open", data)
     append(data, {0: [configuration()], 1: [configuration()]})
     return data
 
 
 @pytest.fixture(scope="module")
-def stranded(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return strand(tmp_path_factory.mktemp("stranded") / "data")
+def survivor(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return create_survivor(tmp_path_factory.mktemp("stranded") / "data")
 
 
 @pytest.fixture
-def data(stranded: Path, tmp_path: Path) -> Path:
-    return Path(shutil.copytree(stranded, tmp_path / "data"))
+def data(survivor: Path, tmp_path: Path) -> Path:
+    return Path(shutil.copytree(survivor, tmp_path / "data"))
 
 
 def configuration() -> Entry:
-    return Entry(TERM, EntryKind.CONFIGURATION, encode_configuration(THREE))
+    return Entry(TERM, EntryKind.CONFIGURATION, encode_configuration(THREE_VOTERS))
 
 
 def logs_of(data: Path) -> dict[int, RecoveredLog]:
-    journal = LogStore(data / "journal", print)
+    log_store = LogStore(data / "journal", print)
     try:
-        return journal.recover()
+        return log_store.recover()
     finally:
-        journal.close()
+        log_store.close()
 
 
 def append(data: Path, added: dict[int, Sequence[Entry]]) -> None:
-    journal = LogStore(data / "journal", lambda _: None)
-    logs = journal.recover()
+    log_store = LogStore(data / "journal", lambda _: None)
+    logs = log_store.recover()
     records = [
         GroupRecord(group, (TERM, 0, logs[group].hard_state[2]), last_entry_id(logs[group]).index + 1, entries)
         for group, entries in added.items()
     ]
-    journal.submit(LogRecord(1, records))
-    journal.close()
+    log_store.submit(LogRecord(1, records))
+    log_store.close()
 
 
 def recover(*arguments: object, typed: str = "") -> Result:
@@ -85,8 +86,8 @@ def recover(*arguments: object, typed: str = "") -> Result:
 
 def plan(data: Path, name: str = "plan.json") -> Path:
     file = data.parent / name
-    done = recover("plan", "--data", data, "--lost", "2,3", "--output", file)
-    assert done.exit_code == 0, done.output
+    result = recover("plan", "--data", data, "--lost", "2,3", "--output", file)
+    assert result.exit_code == 0, result.output
     return file
 
 
@@ -97,12 +98,12 @@ def apply(data: Path, file: Path) -> Result:
 def rows_of(data: Path) -> dict[bytes, bytes]:
     with argosy.open(data) as db:
         db[b"zzz"] = b"new"
-        found = dict(db.scan())
-    assert found.pop(b"zzz") == b"new"
-    return found
+        rows = dict(db.scan())
+    assert rows.pop(b"zzz") == b"new"
+    return rows
 
 
-def test_the_survivor_serves_everything_that_it_held(data: Path) -> None:
+def test_recovered_node_serves_all_its_rows_in_a_new_cluster(data: Path) -> None:
     before = open_data_dir(data)
     assert before.identity is not None
     old = before.identity.cluster
@@ -113,20 +114,22 @@ def test_the_survivor_serves_everything_that_it_held(data: Path) -> None:
     directory = open_data_dir(data)
     assert directory.identity is not None and directory.identity.cluster not in (b"", old)
     directory.close()
-    assert rows_of(data) == ROWS  # and starts again
+    assert rows_of(data) == ROWS  # The node also survives a second restart.
 
 
-def test_a_plan_tells_and_changes_nothing(data: Path) -> None:
+def test_plan_warns_of_data_loss_and_changes_nothing(data: Path) -> None:
     before = {each.name: each.read_bytes() for each in data.rglob("data.mdb")}, logs_of(data)
-    done = recover("plan", "--data", data, "--lost", "2,3", "--output", data.parent / "plan.json")
-    assert "ACKNOWLEDGED WRITES AFTER THAT MAY BE LOST" in done.output
-    assert "strictly serializable" in done.output and "Never start one of them again" in done.output
-    assert "range 1 [" in done.output and "group 0" in done.output and f"of term {TERM}" in done.output
+    result = recover("plan", "--data", data, "--lost", "2,3", "--output", data.parent / "plan.json")
+    assert "ACKNOWLEDGED WRITES AFTER THAT ENTRY MAY BE LOST" in result.output
+    assert "strictly serializable" in result.output and "Never start them again" in result.output
+    assert (
+        "range 1 [" in result.output and "the placement driver" in result.output and f", term {TERM}" in result.output
+    )
     assert ({each.name: each.read_bytes() for each in data.rglob("data.mdb")}, logs_of(data)) == before
     assert not (data / "recovering").exists()
 
 
-def test_collected_files_stand_for_directories(data: Path) -> None:
+def test_plan_accepts_collected_files_instead_of_directories(data: Path) -> None:
     collected = data.parent / "node1.json"
     assert recover("collect", "--data", data, "--output", collected).exit_code == 0
     file = data.parent / "plan.json"
@@ -135,15 +138,15 @@ def test_collected_files_stand_for_directories(data: Path) -> None:
     assert rows_of(data) == ROWS
 
 
-def test_a_copy_of_what_was_changed_is_kept(data: Path) -> None:
+def test_apply_keeps_a_backup_of_what_it_changes(data: Path) -> None:
     last = last_entry_id(logs_of(data)[1])
     apply(data, plan(data))
-    (kept,) = data.glob("recovered-*.json")
-    found = json.loads(kept.read_text())
-    assert found["node"] == 1 and found["groups"]["1"]["last"] == list(last)
+    (backup,) = data.glob("recovered-*.json")
+    content = json.loads(backup.read_text())
+    assert content["node"] == 1 and content["groups"]["1"]["last"] == list(last)
 
 
-def test_one_must_say_what_one_gives_up(data: Path) -> None:
+def test_apply_requires_typing_the_first_lost_node(data: Path) -> None:
     file, before = plan(data), logs_of(data)
     for typed in ("", "yes\n", "3\n"):
         assert recover("apply", "--data", data, file, typed=typed).exit_code == 1
@@ -151,144 +154,147 @@ def test_one_must_say_what_one_gives_up(data: Path) -> None:
     assert recover("apply", "--data", data, file, typed="2\n").exit_code == 0
 
 
-def test_done_twice_it_changes_nothing(data: Path) -> None:
+def test_applying_a_plan_again_changes_nothing(data: Path) -> None:
     file = plan(data)
     apply(data, file)
     before = logs_of(data)
-    done = apply(data, file)
-    assert done.exit_code == 0 and "done before" in done.output
+    result = apply(data, file)
+    assert result.exit_code == 0 and "already been applied" in result.output
     assert logs_of(data) == before
     rows_of(data)
     assert apply(data, file).exit_code == 0
     assert rows_of(data) == ROWS
 
 
-def test_a_split_that_was_never_applied_is_made(data: Path) -> None:
+def test_recovery_completes_an_unapplied_split(data: Path) -> None:
     split = pack_entry_header(1) + encode(Split(USER_SPACE + b"050", 2))
-    alone = Configuration(3, 4, (Member(1, 1), Member(3, 3)))
-    entries = [Entry(TERM, EntryKind.COMMAND, split), Entry(TERM, EntryKind.CONFIGURATION, encode_configuration(alone))]
+    two_voters = Configuration(3, 4, (Member(1, 1), Member(3, 3)))
+    entries = [
+        Entry(TERM, EntryKind.COMMAND, split),
+        Entry(TERM, EntryKind.CONFIGURATION, encode_configuration(two_voters)),
+    ]
     append(data, {1: entries})
     file = plan(data)
-    said = json.loads(file.read_text())["says"]
-    assert any(line.startswith("range 2 [050") for line in said)
+    summary = json.loads(file.read_text())["says"]
+    assert any(line.startswith("range 2 [050") for line in summary)
     assert apply(data, file).exit_code == 0
     assert rows_of(data) == ROWS
     assert rows_of(data) == ROWS
 
 
-# -- cut short -----------------------------------------------------------------------------------------------------
+# -- Interrupted recovery --------------------------------------------------------------------------------------------
 
 
-def pull(*_: Any, **__: Any) -> Any:
-    raise Cut
+def lose_power(*_: Any, **__: Any) -> Any:
+    raise PowerLoss
 
 
-STEPS: dict[str, tuple[type, str, bool]] = {
-    "before anything": (DataDir, "begin_recovery", False),
+CRASH_POINTS: dict[str, tuple[type, str, bool]] = {
+    "before the start": (DataDir, "begin_recovery", False),
     "before the logs": (DataDir, "begin_recovery", True),
-    "within the logs": (LogStore, "submit", False),
-    "before the identity": (DataDir, "enter_cluster", False),
-    "after the identity": (DataDir, "enter_cluster", True),
+    "during the logs": (LogStore, "submit", False),
+    "before the identity": (DataDir, "switch_cluster", False),
+    "after the identity": (DataDir, "switch_cluster", True),
     "before the end": (DataDir, "end_recovery", False),
 }
 
 
-def cut(monkeypatch: pytest.MonkeyPatch, owner: type, name: str, after: bool) -> None:
-    whole: Callable[..., Any] = getattr(owner, name)
+def inject_power_loss(monkeypatch: pytest.MonkeyPatch, owner: type, name: str, after: bool) -> None:
+    original: Callable[..., Any] = getattr(owner, name)
 
-    def then_pull(*arguments: Any) -> None:
-        whole(*arguments)
-        raise Cut
+    def call_then_lose_power(*arguments: Any) -> None:
+        original(*arguments)
+        raise PowerLoss
 
-    monkeypatch.setattr(owner, name, then_pull if after else pull)
+    monkeypatch.setattr(owner, name, call_then_lose_power if after else lose_power)
 
 
-@pytest.mark.parametrize("step", STEPS)
-def test_cut_short_anywhere_it_goes_on(data: Path, monkeypatch: pytest.MonkeyPatch, step: str) -> None:
+@pytest.mark.parametrize("step", CRASH_POINTS)
+def test_interrupted_recovery_can_be_resumed(data: Path, monkeypatch: pytest.MonkeyPatch, step: str) -> None:
     file, before = plan(data), logs_of(data)
-    with monkeypatch.context() as within:
-        cut(within, *STEPS[step])
-        assert isinstance(apply(data, file).exception, Cut)
-    if step == "before anything":
+    with monkeypatch.context() as patch:
+        inject_power_loss(patch, *CRASH_POINTS[step])
+        assert isinstance(apply(data, file).exception, PowerLoss)
+    if step == "before the start":
         assert logs_of(data) == before
         open_data_dir(data).close()
         return
     for _ in range(2):
-        with pytest.raises(DirectoryError, match=r"cut short.*again"):
+        with pytest.raises(DirectoryError, match=r"was interrupted.*again"):
             open_data_dir(data)
-    with pytest.raises(DirectoryError, match="cut short"), argosy.open(data):
+    with pytest.raises(DirectoryError, match="was interrupted"), argosy.open(data):
         pass
-    assert "cut short" in recover("collect", "--data", data, "--output", data.parent / "again.json").output
-    done = apply(data, file)
-    assert done.exit_code == 0, done.output
+    assert "was interrupted" in recover("collect", "--data", data, "--output", data.parent / "again.json").output
+    result = apply(data, file)
+    assert result.exit_code == 0, result.output
     assert rows_of(data) == ROWS
 
 
-def test_another_plan_does_not_go_on_with_the_first(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_recovery_rejects_a_different_plan(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first, second = plan(data), plan(data, "second.json")
-    with monkeypatch.context() as within:
-        cut(within, DataDir, "enter_cluster", after=False)
+    with monkeypatch.context() as patch:
+        inject_power_loss(patch, DataDir, "switch_cluster", after=False)
         apply(data, first)
-    assert "another plan was begun" in apply(data, second).output
+    assert "another recovery plan was interrupted" in apply(data, second).output
     assert apply(data, first).exit_code == 0
 
 
-# -- refused -------------------------------------------------------------------------------------------------------
+# -- Rejected input --------------------------------------------------------------------------------------------------
 
 
-def test_a_directory_that_has_changed_since_is_refused(data: Path) -> None:
+def test_directory_opened_after_planning_is_rejected(data: Path) -> None:
     file = plan(data)
-    open_data_dir(data).close()  # a life more
+    open_data_dir(data).close()  # Opening the directory increments the incarnation.
     assert "has changed since" in apply(data, file).output
     assert not (data / "recovering").exists()
 
 
-def test_a_log_that_has_changed_since_is_refused(data: Path) -> None:
+def test_log_changed_after_planning_is_rejected(data: Path) -> None:
     file = plan(data)
     append(data, {1: [Entry(TERM, EntryKind.COMMAND, b"")]})
     assert "has changed since" in apply(data, file).output
 
 
-def test_a_node_that_runs_is_refused(data: Path) -> None:
+def test_directory_of_a_running_node_is_rejected(data: Path) -> None:
     file = plan(data)
     directory = open_data_dir(data)
-    for done in (
+    for result in (
         recover("collect", "--data", data, "--output", data.parent / "x.json"),
         recover("plan", "--data", data, "--lost", "2,3", "--output", data.parent / "y.json"),
         apply(data, file),
     ):
-        assert done.exit_code == 1 and "in use by process" in done.output
+        assert result.exit_code == 1 and "in use by process" in result.output
     directory.close()
 
 
-def test_what_is_no_nodes_directory_is_left_alone(data: Path, tmp_path: Path) -> None:
+def test_empty_directory_is_rejected_and_left_empty(data: Path, tmp_path: Path) -> None:
     file, empty = plan(data), tmp_path / "empty"
     empty.mkdir()
-    assert "not a node's directory" in apply(empty, file).output
+    assert "not an Argosy data directory" in apply(empty, file).output
     assert list(empty.iterdir()) == []
 
 
-def test_the_plan_of_another_cluster_is_refused(data: Path, tmp_path: Path) -> None:
+def test_plan_for_another_cluster_is_rejected(data: Path, tmp_path: Path) -> None:
     file = plan(data)
     with argosy.open(tmp_path / "other") as db:
         db[b"a"] = b"b"
-    done = apply(tmp_path / "other", file)
-    assert done.exit_code == 1 and "belongs to cluster" in done.output
+    result = apply(tmp_path / "other", file)
+    assert result.exit_code == 1 and "belongs to cluster" in result.output
     with argosy.open(tmp_path / "other") as db:
         assert db[b"a"] == b"b"
 
 
-def test_files_that_are_something_else(data: Path) -> None:
+def test_wrong_truncated_and_existing_files_are_rejected(data: Path) -> None:
     file, other = plan(data), data.parent / "node1.json"
     recover("collect", "--data", data, "--output", other)
     assert "argosy recover collect" in apply(data, other).output
     file.write_text(file.read_text()[:-100])
-    assert "cannot be read" in apply(data, file).output
-    assert "exists already" in recover("collect", "--data", data, "--output", other).output
+    assert "cannot read" in apply(data, file).output
+    assert "already exists" in recover("collect", "--data", data, "--output", other).output
 
 
-def test_a_majority_that_lives_needs_no_plan(tmp_path: Path) -> None:
+def test_unknown_lost_node_is_rejected(tmp_path: Path) -> None:
     with argosy.open(tmp_path / "data") as db:
         db[b"a"] = b"b"
-    done = recover("plan", "--data", tmp_path / "data", "--lost", "7", "--output", tmp_path / "plan.json")
-    assert done.exit_code == 1 and "no survivor knows nodes 7" in done.output
+    result = recover("plan", "--data", tmp_path / "data", "--lost", "7", "--output", tmp_path / "plan.json")
+    assert result.exit_code == 1 and "no surviving node knows nodes 7" in result.output

@@ -1,4 +1,4 @@
-"""Broken links in `argosy status`."""
+"""Tests of how `argosy status` reports broken links between nodes."""
 
 import json
 
@@ -11,10 +11,10 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 
 def test_status_names_a_broken_link(monkeypatch):
-    found = ClusterStatusResponse(
+    status = ClusterStatusResponse(
         False, 0, 3, 1, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings(), broken_links=((2, 3),)
     )
-    monkeypatch.setattr(AdminSession, "request", lambda session, message: found)
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: status)
     result = CliRunner().invoke(main, ["status"])
     assert result.exit_code == 1
     assert result.output.splitlines()[2].startswith(

@@ -1,4 +1,4 @@
-"""The output of commands: closed pipes, colours, and the warnings of lower layers in a node's log."""
+"""Tests of command output: closed pipes, colors, and warnings from lower layers in a node's log."""
 
 import json
 import logging
@@ -40,18 +40,21 @@ def closed_pipe():
     [("ranges", "--json"), ("ranges",), ("status", "--json"), ("--help",), ("sql", "-c", "SELECT 1")],
     ids=" ".join,
 )
-def test_a_closed_output_ends_a_command_silently(environment, closed_pipe, words):
-    done = subprocess.run([*COMMAND, *words], env=environment, stdout=closed_pipe, stderr=subprocess.PIPE)
-    assert (done.returncode, done.stderr) == (1, b"")
+def test_closed_pipe_ends_a_command_silently(environment, closed_pipe, words):
+    result = subprocess.run([*COMMAND, *words], env=environment, stdout=closed_pipe, stderr=subprocess.PIPE)
+    assert (result.returncode, result.stderr) == (1, b"")
 
 
-def test_buffered_output_that_finds_no_room_is_reported(environment):
+def test_failed_flush_to_a_full_device_is_reported(environment):
     with open("/dev/full", "wb") as full:
-        done = subprocess.run([*COMMAND, "ranges", "--json"], env=environment, stdout=full, stderr=subprocess.PIPE)
-    assert (done.returncode, done.stderr) == (1, b"Error: the output could not be written: No space left on device\n")
+        result = subprocess.run([*COMMAND, "ranges", "--json"], env=environment, stdout=full, stderr=subprocess.PIPE)
+    assert (result.returncode, result.stderr) == (
+        1,
+        b"Error: the output could not be written: No space left on device\n",
+    )
 
 
-def test_a_node_serves_although_nobody_reads_its_log(tmp_path, closed_pipe):
+def test_node_serves_when_its_log_pipe_is_closed(tmp_path, closed_pipe):
     def answers():
         assert node.poll() is None
         with argosy.connect(address) as db:
@@ -61,17 +64,17 @@ def test_a_node_serves_although_nobody_reads_its_log(tmp_path, closed_pipe):
     command = [*COMMAND, "start", "--data", tmp_path, "--listen", address]
     with subprocess.Popen(command, env=ENVIRONMENT, stderr=closed_pipe) as node:
         try:
-            wait_for("the node answers", answers)
+            wait_for("the node to answer", answers)
         finally:
             node.terminate()
         assert node.wait(SECONDS) == 0
 
 
 @pytest.mark.parametrize(
-    ("variables", "coloured"),
+    ("variables", "colored"),
     [({}, True), ({"NO_COLOR": ""}, True), ({"NO_COLOR": "1"}, False), ({"TERM": "dumb"}, False)],
 )
-def test_the_log_has_colours_on_a_terminal_unless_they_are_turned_off(tmp_path, variables, coloured):
+def test_terminal_log_has_colors_unless_disabled(tmp_path, variables, colored):
     reader, terminal = pty.openpty()
     command = [*COMMAND, "start", "--data", tmp_path, "--listen", "127.0.0.1:0"]
     with subprocess.Popen(command, env=ENVIRONMENT | {"TERM": "xterm"} | variables, stderr=terminal) as node:
@@ -83,11 +86,11 @@ def test_the_log_has_colours_on_a_terminal_unless_they_are_turned_off(tmp_path, 
         node.kill()
     os.close(reader)
     assert b"serving" in output
-    assert (b"\x1b[" in output) == coloured
+    assert (b"\x1b[" in output) == colored
 
 
 @pytest.mark.parametrize("as_json", [False, True])
-def test_warnings_of_lower_layers_are_lines_of_the_log(capsys, as_json):
+def test_warnings_from_lower_layers_appear_in_the_node_log(capsys, as_json):
     with node_log(as_json):
         logging.getLogger("argosy").warning("discarded %d bytes of 100%%\nin %s", 7, "\x1b[31m")
     logging.getLogger("argosy").warning("after the node has stopped")

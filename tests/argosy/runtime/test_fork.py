@@ -1,4 +1,4 @@
-"""What a process that was forked from a database's program keeps of it, and what it may do."""
+"""Tests of processes that are forked from a program with an open database."""
 
 import os
 import signal
@@ -8,77 +8,78 @@ import warnings
 import argosy
 from argosy.node.storage.state.store import StateStore
 
-ALARM_SECONDS = 30  # at the latest then a child ends
+ALARM_SECONDS = 30  # A child process exits after this time at the latest.
 
 
-def forked(act):
-    """A process that does this and ends; its id."""
+def fork_child(action):
+    """Fork a process that runs `action` and exits. Returns its pid."""
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads, which is the point here
+        # Python warns of forking with threads, which is what these tests do on purpose.
+        warnings.simplefilter("ignore", DeprecationWarning)
         child = os.fork()
     if child == 0:
         signal.alarm(ALARM_SECONDS)
         try:
-            act()
+            action()
         finally:
             os._exit(1)
     return child
 
 
-def end(child):
-    """Has it lived until now?"""
-    lives = os.waitpid(child, os.WNOHANG) == (0, 0)
-    if lives:
+def kill_if_running(child):
+    """Kill the child, and return whether it was still running."""
+    running = os.waitpid(child, os.WNOHANG) == (0, 0)
+    if running:
         os.kill(child, signal.SIGKILL)
         os.waitpid(child, 0)
-    return lives
+    return running
 
 
-def test_a_child_that_lives_on_keeps_neither_port_nor_links(tmp_path):
+def test_forked_child_does_not_keep_the_listening_port(tmp_path):
     with argosy.open(tmp_path, listen="127.0.0.1:0") as db:
-        address = db.runner.engine.transport._listener.address
-        child = forked(signal.pause)
+        address = db.runner.loop.transport._listener.address
+        child = fork_child(signal.pause)
     with argosy.open(tmp_path, listen=address) as db:
         db["a"] = b"1"
-    assert end(child)
+    assert kill_if_running(child)
 
 
-def test_a_database_is_closed_though_a_child_lives_that_was_forked_while_it_opened(tmp_path, monkeypatch):
-    children, greet = [], StateStore._await_writer_hello
+def test_close_does_not_wait_for_a_child_forked_during_open(tmp_path, monkeypatch):
+    children, await_hello = [], StateStore._await_writer_hello
 
-    def forking(state):
-        children.append(forked(signal.pause))
-        return greet(state)
+    def fork_then_await_hello(state):
+        children.append(fork_child(signal.pause))
+        return await_hello(state)
 
-    monkeypatch.setattr(StateStore, "_await_writer_hello", forking)
+    monkeypatch.setattr(StateStore, "_await_writer_hello", fork_then_await_hello)
     with argosy.open(tmp_path) as db:
         db["a"] = b"1"
-    assert end(*children), "closing has waited for its end"
+    assert kill_if_running(*children), "closing the database waited for the child to exit"
 
 
-def test_a_child_opens_what_its_parent_has_closed(tmp_path):
-    closed, closes = os.pipe()
+def test_child_can_open_the_directory_after_its_parent_closes(tmp_path):
+    read_end, write_end = os.pipe()
 
-    def opens():
-        os.close(closes)
-        os.read(closed, 1)
+    def open_after_parent_closes():
+        os.close(write_end)
+        os.read(read_end, 1)
         with argosy.open(tmp_path) as db:
             os._exit(int(db["a"]))
 
     with argosy.open(tmp_path) as db:
         db["a"] = b"7"
-        child = forked(opens)
-    os.close(closes)
+        child = fork_child(open_after_parent_closes)
+    os.close(write_end)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
-    os.close(closed)
+    os.close(read_end)
 
 
-def test_a_child_of_the_child_lets_go_of_nothing_again(tmp_path):
-    def forks():
+def test_grandchild_does_not_release_resources_a_second_time(tmp_path):
+    def fork_grandchild():
         sys.unraisablehook = lambda _: os._exit(1)
-        child = forked(lambda: os._exit(7))
+        child = fork_child(lambda: os._exit(7))
         os._exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 
     with argosy.open(tmp_path):
-        child = forked(forks)
+        child = fork_child(fork_grandchild)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7

@@ -1,4 +1,4 @@
-"""`argosy.open(join=...)` retries for a bounded time, unless the failure is permanent."""
+"""Tests that `argosy.open(join=...)` retries for a bounded time, unless the failure is permanent."""
 
 import logging
 import socketserver
@@ -29,28 +29,28 @@ def no_retry(monkeypatch):
     monkeypatch.setattr(JoinRetries, "pause_after", lambda _, failure: pytest.fail(f"retried after: {failure}"))
 
 
-def enter(opening, form):
-    """Open the database in the given form, and return the value of "key"."""
+def enter(context, api):
+    """Open the database with the sync or async API, and return the value of "key"."""
 
     async def under_trio():
-        async with opening as db:
+        async with context as db:
             return await db.get("key")
 
-    if form == "trio":
+    if api == "async":
         return trio.run(under_trio)
-    with opening as db:
+    with context as db:
         return db.get("key")
 
 
-@pytest.mark.parametrize("form", ["plain", "trio"])
-def test_the_wait_is_bounded_and_its_reason_is_logged_once(tmp_path, address, caplog, form):
+@pytest.mark.parametrize("api", ["sync", "async"])
+def test_join_times_out_and_logs_its_reason_once(tmp_path, address, caplog, api):
     with pytest.raises(argosy.AddressError, match=rf"could not join within 1 s .*{address}: Connection refused"):
-        enter(argosy.open(tmp_path, listen=ANY_PORT, join=address, join_seconds=1), form)
+        enter(argosy.open(tmp_path, listen=ANY_PORT, join=address, join_seconds=1), api)
     assert len(caplog.messages) <= 1
 
 
-@pytest.mark.parametrize("form", ["plain", "trio"])
-def test_a_cluster_that_appears_during_the_wait_is_joined(tmp_path, address, monkeypatch, form):
+@pytest.mark.parametrize("api", ["sync", "async"])
+def test_join_succeeds_when_the_cluster_starts_later(tmp_path, address, monkeypatch, api):
     def start_cluster(retries, failure):
         if not clusters and retries._seconds:
             clusters.append(stack.enter_context(argosy.open(tmp_path / "first", listen=address)))
@@ -60,7 +60,7 @@ def test_a_cluster_that_appears_during_the_wait_is_joined(tmp_path, address, mon
     clusters, pause_after = [], JoinRetries.pause_after
     monkeypatch.setattr(JoinRetries, "pause_after", start_cluster)
     with ExitStack() as stack:
-        assert enter(argosy.open(tmp_path / "second", listen=ANY_PORT, join=address), form) == b"value"
+        assert enter(argosy.open(tmp_path / "second", listen=ANY_PORT, join=address), api) == b"value"
 
 
 async def test_other_tasks_run_during_the_wait_and_can_cancel_it(tmp_path, address, caplog):
@@ -75,7 +75,7 @@ async def test_other_tasks_run_during_the_wait_and_can_cancel_it(tmp_path, addre
         nursery.cancel_scope.cancel()
 
 
-def test_a_reason_is_logged_when_it_is_new_and_then_once_a_minute(monkeypatch, caplog):
+def test_reason_is_logged_when_new_and_then_every_minute(monkeypatch, caplog):
     now = 0.0
     monkeypatch.setattr(join.Clock, "now", lambda _: now)
     retries, pauses = JoinRetries(inf), []
@@ -88,50 +88,50 @@ def test_a_reason_is_logged_when_it_is_new_and_then_once_a_minute(monkeypatch, c
     assert pauses == [0.1, 0.2, 0.4, 0.8, 1.0, 1.0]
 
 
-def test_a_certificate_of_another_authority_fails_at_once(tmp_path, no_retry):
+def test_certificate_from_another_ca_fails_immediately(tmp_path, no_retry):
     for name in ("ours", "theirs"):
         create_ca(tmp_path / f"{name}-ca")
         create_certificate(tmp_path / f"{name}-ca", tmp_path / name)
     with (
         argosy.open(tmp_path / "first", listen=ANY_PORT, tls_dir=tmp_path / "theirs") as first,
-        pytest.raises(argosy.AddressError, match="certificate does not hold here"),
+        pytest.raises(argosy.AddressError, match="cannot verify the peer's certificate"),
     ):
-        enter(
-            argosy.open(tmp_path / "new", listen=ANY_PORT, join=address_of(first), tls_dir=tmp_path / "ours"), "plain"
-        )
+        enter(argosy.open(tmp_path / "new", listen=ANY_PORT, join=address_of(first), tls_dir=tmp_path / "ours"), "sync")
 
 
-@pytest.mark.parametrize(("theirs", "ours", "hint"), [("tls", None, "so must you"), (None, "tls", "uses no TLS")])
-def test_tls_on_only_one_side_fails_at_once(tmp_path, no_retry, monkeypatch, theirs, ours, hint):
+@pytest.mark.parametrize(
+    ("theirs", "ours", "hint"), [("tls", None, "uses TLS, set --tls-dir"), (None, "tls", "does not use TLS, omit")]
+)
+def test_tls_on_only_one_side_fails_immediately(tmp_path, no_retry, monkeypatch, theirs, ours, hint):
     monkeypatch.setattr(join, "DIAGNOSIS_SECONDS", 60.0)
     monkeypatch.chdir(tmp_path)
     create_ca("ca")
     create_certificate("ca", "tls")
     with argosy.open("first", listen=ANY_PORT, tls_dir=theirs) as first, pytest.raises(argosy.AddressError, match=hint):
-        enter(argosy.open("new", listen=ANY_PORT, join=address_of(first), tls_dir=ours), "plain")
+        enter(argosy.open("new", listen=ANY_PORT, join=address_of(first), tls_dir=ours), "sync")
 
 
-def test_a_proxy_that_closes_connections_is_retried(tmp_path):
+def test_proxy_that_closes_connections_is_retried(tmp_path):
     with socketserver.TCPServer(("127.0.0.1", 0), lambda connection, *_: connection.recv(4096)) as proxy:
         thread = threading.Thread(target=proxy.serve_forever, args=(0.01,))
         thread.start()
         try:
             with pytest.raises(JoinPending, match="the other side closed it"):
                 address = f"127.0.0.1:{proxy.server_address[1]}"
-                enter(argosy.open(tmp_path, listen=ANY_PORT, join=address, join_seconds=0), "plain")
+                enter(argosy.open(tmp_path, listen=ANY_PORT, join=address, join_seconds=0), "sync")
         finally:
             proxy.shutdown()
             thread.join()
 
 
-def test_addresses_of_two_clusters_fail_at_once(tmp_path, no_retry, monkeypatch):
+def test_addresses_of_two_clusters_fail_immediately(tmp_path, no_retry, monkeypatch):
     monkeypatch.setattr("argosy.runtime.seeds.GRACE_SECONDS", 60.0)
     with (
         argosy.open(tmp_path / "a", listen=ANY_PORT) as a,
         argosy.open(tmp_path / "b", listen=ANY_PORT) as b,
         pytest.raises(argosy.AddressError, match="2 different clusters"),
     ):
-        enter(argosy.open(tmp_path / "new", listen=ANY_PORT, join=f"{address_of(a)},{address_of(b)}"), "plain")
+        enter(argosy.open(tmp_path / "new", listen=ANY_PORT, join=f"{address_of(a)},{address_of(b)}"), "sync")
 
 
 @pytest.mark.parametrize("seconds", [-1, nan, "10", None])

@@ -1,4 +1,4 @@
-"""How a node starts by itself."""
+"""Tests of the startup and shutdown of a `LocalNode`."""
 
 import os
 import signal
@@ -15,83 +15,83 @@ from argosy.runtime.local_node import LocalNode, NodeOptions
 from tests.simulator.cluster_harness import ClusterHarness
 
 
-def test_a_clusters_first_node_has_its_labels_too(tmp_path):
+def test_first_node_of_a_cluster_keeps_its_labels(tmp_path):
     node = LocalNode(NodeOptions(tmp_path, labels=(("host", "a"),)), NodeSettings())
     catalog = node.store.replicas.by_group[0].machine
     node.close()
     assert catalog.nodes[1].label("host") == "a"
 
 
-def test_a_new_node_has_one_value_of_each_label_and_an_old_one_starts_as_it_was(tmp_path):
-    twice = NodeOptions(tmp_path, labels=(("host", "a"), ("host", "b")))
-    for place in (twice, replace(twice, join="127.0.0.1:1")):
-        with pytest.raises(NodeError, match="a label has one value: host=a, host=b"):
-            LocalNode(place, NodeSettings())
+def test_duplicate_label_is_rejected_only_for_a_new_node(tmp_path):
+    duplicate_labels = NodeOptions(tmp_path, labels=(("host", "a"), ("host", "b")))
+    for options in (duplicate_labels, replace(duplicate_labels, join="127.0.0.1:1")):
+        with pytest.raises(NodeError, match="each label can have only one value, got host=a, host=b"):
+            LocalNode(options, NodeSettings())
     LocalNode(NodeOptions(tmp_path), NodeSettings()).close()
-    LocalNode(twice, NodeSettings()).close()
+    LocalNode(duplicate_labels, NodeSettings()).close()
 
 
 @pytest.mark.parametrize("labels", [(("host", "a" * 257),), tuple((f"{each}", "a") for each in range(17))])
-def test_labels_that_no_cluster_takes_are_refused_before_anything_is_made(tmp_path, labels):
-    with pytest.raises(NodeError, match="has up to"):
+def test_oversized_labels_are_rejected_before_the_directory_is_created(tmp_path, labels):
+    with pytest.raises(NodeError, match="have at most"):
         LocalNode(NodeOptions(tmp_path / "data", labels=labels), NodeSettings())
     assert not (tmp_path / "data").exists()
 
 
-class Text(str):
-    """As some readers of configurations make it; no message takes that."""
+class StrSubclass(str):
+    """A subclass of str, as some configuration parsers return. Messages cannot encode it."""
 
     __slots__ = ()
 
 
-def test_an_address_from_a_configuration_becomes_plain_text(tmp_path):
-    node = LocalNode(NodeOptions(tmp_path, "127.0.0.1:0", Text("127.0.0.1:1")), NodeSettings())
+def test_str_subclass_address_is_converted_to_str(tmp_path):
+    node = LocalNode(NodeOptions(tmp_path, "127.0.0.1:0", StrSubclass("127.0.0.1:1")), NodeSettings())
     node.close()
     assert (type(node.address), node.address) == (str, "127.0.0.1:1")
 
 
 @pytest.mark.parametrize(("listen", "advertise"), [("0.0.0.0:0", None), ("[::]:0", None), ("127.0.0.1:0", "0.0.0.0:1")])
-def test_a_node_tells_others_no_address_that_leads_them_to_themselves(tmp_path, listen, advertise):
-    with pytest.raises(AddressError, match="say by --advertise where this node is, or by advertise="):
+def test_wildcard_address_cannot_be_advertised(tmp_path, listen, advertise):
+    with pytest.raises(AddressError, match=r"wildcard address .* set --advertise \(advertise="):
         LocalNode(NodeOptions(tmp_path, listen, advertise, insecure=True), NodeSettings())
 
 
-def test_the_disks_keep_where_a_node_of_group_0_is_after_it_has_moved():
-    formed = ClusterHarness()
-    moved, *others = formed.cluster.nodes
+def test_new_address_of_a_placement_driver_node_is_persisted():
+    harness = ClusterHarness()
+    moved, *others = harness.cluster.nodes
     moved.crash()
     moved.address = "elsewhere:4480"
-    formed.world.network.bind(moved.address, moved)
+    harness.world.network.bind(moved.address, moved)
     moved.restart()
-    assert formed.world.run(60.0, lambda: all((moved.node, moved.address) in each.saved_routes for each in others))
+    assert harness.world.run(60.0, lambda: all((moved.node, moved.address) in each.saved_routes for each in others))
 
 
-def test_a_dead_writer_is_replaced_after_a_change_of_the_working_directory(tmp_path, monkeypatch):
+def test_dead_writer_is_restarted_after_chdir(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     node = LocalNode(NodeOptions("data"), NodeSettings())
     monkeypatch.chdir("/")
     state = node.event_loop._state_store
-    os.kill(state._feed.pid, signal.SIGKILL)
+    os.kill(state._writer.pid, signal.SIGKILL)
     state.commit_batch(1, 2, None)
     assert state.wait_flushed() == [StateFlushed(((1, 2),))]
     node.close()
 
 
-def test_an_interrupted_start_asks_nothing_more_of_its_writer(tmp_path, monkeypatch):
-    asked = []
+def test_interrupted_start_does_not_wait_for_the_writer_again(tmp_path, monkeypatch):
+    calls = []
 
     def interrupted(state):
-        asked.append(state)
+        calls.append(state)
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patched, pytest.raises(KeyboardInterrupt):
         patched.setattr(StateStore, "wait_flushed", interrupted)
         LocalNode(NodeOptions(tmp_path), NodeSettings())
-    assert len(asked) == 1, "its answer may have been read already: who waited for it again waited for ever"
+    assert len(calls) == 1, "the writer's response may already have been read, so a second wait could hang"
     LocalNode(NodeOptions(tmp_path), NodeSettings()).close()
 
 
-def test_what_a_short_program_wrote_is_not_applied_again_at_each_start(tmp_path):
+def test_close_flushes_writes_to_the_state_store(tmp_path):
     with argosy.open(tmp_path) as db:
         db["key"] = b"written"
     state = StateStore(tmp_path / "state", print)
@@ -99,7 +99,7 @@ def test_what_a_short_program_wrote_is_not_applied_again_at_each_start(tmp_path)
     state.close()
 
 
-def test_what_is_open_is_closed_after_an_interrupt_too(tmp_path, monkeypatch):
+def test_interrupted_close_still_releases_the_directory(tmp_path, monkeypatch):
     def interrupted(state):
         raise KeyboardInterrupt
 

@@ -1,4 +1,4 @@
-"""A client's connection: dead addresses among its seeds, interruption, and a node that goes away."""
+"""Tests of a client's connection: dead seed addresses, certificate renewal, interrupts, threads and forks."""
 
 import os
 import signal
@@ -28,32 +28,33 @@ def address_of(db):
     return db._runner.loop.transport._listener.address
 
 
-def test_one_living_seed_is_enough(node):
+def test_one_live_seed_is_enough(node):
     dead = [f"127.0.0.1:{port}" for port in free_ports(2)]
     with argosy.connect(f"{dead[0]}, {dead[1]}, {address_of(node)}") as db:
         db["a"] = b"1"
     assert node["a"] == b"1"
 
 
-def test_all_seeds_dead_is_told_at_once():
+def test_connect_fails_when_all_seeds_are_dead():
     addresses = ",".join(f"127.0.0.1:{port}" for port in free_ports(2))
     with pytest.raises(AddressError, match=f"no node answers at {addresses}"), argosy.connect(addresses):
         pass
 
 
-def test_who_is_missing_for_a_majority_is_named():
-    connection = ClusterConnection("127.0.0.1:4480", None)
+def test_timeout_error_names_the_unreachable_nodes(monkeypatch):
+    connection = ClusterConnection("one:1", None)
+    monkeypatch.setattr(connection.transport, "dial", lambda *_: None)  # The addresses are made up.
     routes = ((1, "one:1"), (2, "two:1"), (3, "three:1"))
     connection.step([Connected(7, Hello(PeerRole.NODE, b"c", 1, 1, "one:1", routes))])
-    assert "Not reached: node 2 at two:1, node 3 at three:1. " in str(connection.no_response_error())
+    assert "(unreachable: node 2 at two:1, node 3 at three:1); " in str(connection.no_response_error())
     connection.close()
 
 
-def test_a_renewed_certificate_is_taken_for_the_next_link(tmp_path, monkeypatch):
+def test_client_uses_a_renewed_certificate_for_new_connections(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     create_ca("authority")
     create_certificate("authority", "node")
-    create_certificate("authority", "mine", "client", is_node=False, days=0)  # it has ended
+    create_certificate("authority", "mine", "client", is_node=False, days=0)  # Already expired.
     with argosy.open("data", listen="127.0.0.1:0", tls_dir="node") as node:
         connection = ClusterConnection(address_of(node), "mine")
         monkeypatch.chdir("/")
@@ -63,10 +64,10 @@ def test_a_renewed_certificate_is_taken_for_the_next_link(tmp_path, monkeypatch)
         driver.close(connection.close)
 
 
-def test_a_node_inside_a_program_takes_a_renewed_certificate(tmp_path, monkeypatch):
+def test_embedded_node_reloads_a_renewed_certificate(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     create_ca("authority")
-    create_certificate("authority", "node", days=0)  # it has ended
+    create_certificate("authority", "node", days=0)  # Already expired.
     create_certificate("authority", "mine", "client", is_node=False)
     with argosy.open("data", listen="127.0.0.1:0", tls_dir="node") as node:
         with (
@@ -80,24 +81,24 @@ def test_a_node_inside_a_program_takes_a_renewed_certificate(tmp_path, monkeypat
             db["a"] = b"1"
 
 
-def test_a_connection_outlives_an_interrupt_but_not_a_step_that_fails(node, monkeypatch):
+def test_connection_survives_ctrl_c_but_not_a_failed_step(node, monkeypatch):
     def interrupted():
         yield Sleep(0.0)
         signal.raise_signal(signal.SIGINT)
         try:
             yield Sleep(60.0)
         finally:
-            ended.append(True)
+            closed.append(True)
 
-    ended = []
+    closed = []
 
     with argosy.connect(address_of(node)) as db:
         with pytest.raises(KeyboardInterrupt):
             db.runner.run(interrupted())
-        assert ended
+        assert closed
         db["a"] = b"1"
         with monkeypatch.context() as patched:
-            patched.setattr(db.runner.engine.transport, "poll", lambda *_: 1 / 0)
+            patched.setattr(db.runner.loop.transport, "poll", lambda *_: 1 / 0)
             with pytest.raises(ZeroDivisionError):
                 db.get("a")
         with pytest.raises(NodeError, match=r"ZeroDivisionError.*connect again"):
@@ -106,27 +107,27 @@ def test_a_connection_outlives_an_interrupt_but_not_a_step_that_fails(node, monk
         db.get("a")
 
 
-def test_threads_do_not_wait_for_each_other(node):
+def test_waiting_thread_does_not_block_other_threads(node):
     with argosy.connect(address_of(node)) as db:
-        waits, ends = threading.Event(), threading.Event()
+        started, release = threading.Event(), threading.Event()
 
-        def held():
-            waits.set()
-            while not ends.is_set():
+        def wait_for_release():
+            started.set()
+            while not release.is_set():
                 yield Sleep(0.01)
 
-        thread = threading.Thread(target=lambda: db.runner.run(held()))
+        thread = threading.Thread(target=lambda: db.runner.run(wait_for_release()))
         thread.start()
-        assert waits.wait(60)
+        assert started.wait(60)
         db["a"] = b"1"
         assert node["a"] == b"1"
-        ends.set()
+        release.set()
         thread.join()
     with pytest.raises(NodeError, match="closed"):
         db.get("a")
 
 
-def test_an_iteration_that_is_left_early_holds_nothing(node):
+def test_abandoned_scan_does_not_block_later_reads(node):
     node.batch((b"%04d" % number, b"x" * 1000) for number in range(3000))
     with argosy.connect(address_of(node)) as db:
         for _ in db.scan():
@@ -135,18 +136,19 @@ def test_an_iteration_that_is_left_early_holds_nothing(node):
 
 
 @pytest.mark.parametrize("embedded", [False, True])
-def test_a_forked_child_is_refused_and_leaves_its_parent_alone(node, tmp_path, embedded):
-    opening = argosy.open(tmp_path / "other") if embedded else argosy.connect(address_of(node))
+def test_forked_child_is_rejected_without_affecting_its_parent(node, tmp_path, embedded):
+    context = argosy.open(tmp_path / "other") if embedded else argosy.connect(address_of(node))
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads, which is the point here
-        with opening as db:
+        # Python warns of forking with threads, which is what this test does on purpose.
+        warnings.simplefilter("ignore", DeprecationWarning)
+        with context as db:
             db["a"] = b"1"
             child = os.fork()
             if child == 0:
                 try:
                     db.get("a")
                 except NodeError as error:
-                    opening.__exit__(None, None, None)
+                    context.__exit__(None, None, None)
                     os._exit(7 if "after the fork" in str(error) else 1)
                 os._exit(0)
             assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7

@@ -1,4 +1,4 @@
-"""A client whose addresses lead to different clusters reports them instead of choosing one."""
+"""Tests that a client whose addresses lead to different clusters reports them instead of choosing one."""
 
 import socket
 from contextlib import ExitStack
@@ -19,24 +19,24 @@ from tests.argosy.runtime.test_remote import address_of
 
 @pytest.fixture(scope="module")
 def clusters(tmp_path_factory):
-    """Two clusters of one node each, by address."""
+    """Yield two single-node clusters, keyed by address."""
     with ExitStack() as stack:
         opened = [stack.enter_context(argosy.open(tmp_path_factory.mktemp("c"), listen="127.0.0.1:0")) for _ in "ab"]
         yield {address_of(db): db for db in opened}
 
 
 @pytest.fixture
-def patient(monkeypatch):
+def long_grace_period(monkeypatch):
     monkeypatch.setattr(seeds, "GRACE_SECONDS", 60.0)
 
 
-def plain_error(addresses):
+def sync_error(addresses):
     with pytest.raises(argosy.AddressError) as raised, argosy.connect(addresses):
         pass
     return str(raised.value)
 
 
-def trio_error(addresses):
+def async_error(addresses):
     with pytest.raises(argosy.AddressError) as raised:
         trio.run(argosy.connect(addresses).__aenter__)
     return str(raised.value)
@@ -54,22 +54,22 @@ def cli_error(addresses):
     return result.output
 
 
-@pytest.mark.parametrize("error_of", [plain_error, trio_error, dbapi_error, cli_error])
-def test_every_client_names_both_clusters(clusters, patient, error_of):
+@pytest.mark.parametrize("error_of", [sync_error, async_error, dbapi_error, cli_error])
+def test_every_client_names_both_clusters(clusters, long_grace_period, error_of):
     first, second = clusters
     error = error_of(f"{first},127.0.0.1:{free_ports(1)[0]},{second}")
     for address in clusters:
         assert f"cluster {remote.probe_node(address, None, 60.0).cluster.hex()[:8]} at {address}" in error
 
 
-def test_two_names_of_one_node_and_a_refused_address_are_no_conflict(clusters, patient):
+def test_aliases_and_a_refused_address_are_not_a_conflict(clusters, long_grace_period):
     address = next(iter(clusters))
     with argosy.connect(f"127.0.0.1:{free_ports(1)[0]},{address},{address.replace('127.0.0.1', 'localhost')}") as db:
         db["key"] = b"value"
     assert clusters[address]["key"] == b"value"
 
 
-def test_a_silent_address_does_not_prevent_connecting(clusters):
+def test_silent_address_does_not_prevent_connecting(clusters):
     address = next(iter(clusters))
     with (
         socket.create_server(("127.0.0.1", 0)) as silent,
@@ -79,40 +79,40 @@ def test_a_silent_address_does_not_prevent_connecting(clusters):
     assert clusters[address]["silent"] == b"value"
 
 
-class FakeLinks:
-    """Links that are numbered 1, 2, ... in the order of their dials."""
+class FakeTransport:
+    """A transport that numbers its connections 1, 2, ... in the order of the dials."""
 
     def __init__(self):
-        self.dialled, self.hung_up = [], []
-        self.disconnect = self.hung_up.append
+        self.dialed, self.disconnected = [], []
+        self.disconnect = self.disconnected.append
 
     def dial(self, node, address, now):
-        self.dialled.append(node)
-        return len(self.dialled)
+        self.dialed.append(node)
+        return len(self.dialed)
 
 
-def answer(link, cluster=b"\xaa"):
-    return Connected(link, Hello(PeerRole.NODE, cluster, link, 1, "", ()))
+def connected(conn_id, cluster=b"\xaa"):
+    return Connected(conn_id, Hello(PeerRole.NODE, cluster, conn_id, 1, "", ()))
 
 
-def test_the_first_address_that_answers_is_used_as_soon_as_all_are_known():
-    links = FakeLinks()
-    check = SeedCheck(["a:1", "b:1", "c:1"], links, 0.0)
-    assert check.filter([answer(3), answer(2)], 0.001) == []
-    assert check.filter([Disconnected(-1, links.dialled[0])], 0.002) == [answer(2)]
-    assert links.hung_up == [3]
+def test_first_answering_seed_is_used_once_all_have_responded():
+    transport = FakeTransport()
+    check = SeedCheck(["a:1", "b:1", "c:1"], transport, 0.0)
+    assert check.filter([connected(3), connected(2)], 0.001) == []
+    assert check.filter([Disconnected(-1, transport.dialed[0])], 0.002) == [connected(2)]
+    assert transport.disconnected == [3]
     frame = Frame(2, FrameKind.REPLIES, ())
     assert check.filter([Disconnected(3, 3), frame], 0.003) == [frame]
     assert check.finished
 
 
 @pytest.mark.parametrize(("first_answer", "deadline"), [(0.001, 0.001 + GRACE_SECONDS), (1.0, 3.0)])
-def test_a_silent_address_is_awaited_briefly_and_reported_if_it_turns_out_foreign(first_answer, deadline, caplog):
-    links = FakeLinks()
-    check = SeedCheck(["a:1", "b:1"], links, 0.0)
-    assert check.filter([answer(2)], first_answer) == []
+def test_late_seed_of_another_cluster_is_disconnected_and_logged(first_answer, deadline, caplog):
+    transport = FakeTransport()
+    check = SeedCheck(["a:1", "b:1"], transport, 0.0)
+    assert check.filter([connected(2)], first_answer) == []
     assert check.wake_at == deadline
-    assert check.filter([], deadline) == [answer(2)]
-    assert check.filter([answer(1, b"\xbb")], 4.0) == []
-    assert links.hung_up == [1]
+    assert check.filter([], deadline) == [connected(2)]
+    assert check.filter([connected(1, b"\xbb")], 4.0) == []
+    assert transport.disconnected == [1]
     assert "cluster bb at a:1; cluster aa at b:1" in caplog.text

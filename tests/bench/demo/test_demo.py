@@ -1,4 +1,4 @@
-"""The demo's data, its verification, and the size of its output."""
+"""Tests of the demo's data, its verification, and the size of its output."""
 
 import time
 
@@ -56,13 +56,13 @@ def assert_fits_one_screen(lines):
     assert sum(line[:1].strip() != "" for line in lines) == 4, "only the four headings start in the first column"
 
 
-def test_the_summary_fits_one_screen(capsys):
+def test_summary_fits_one_screen(capsys):
     lines = summary_lines(capsys, [])
     assert_fits_one_screen(lines)
     assert "Nothing was lost" in lines
 
 
-def test_the_summary_reports_every_kind_of_data_loss_on_one_screen(capsys):
+def test_summary_fits_every_kind_of_data_loss_on_one_screen(capsys):
     rows = {b"A/missing": b"1", b"A/changed": b"2"}
     database = FakeDatabase({b"A/changed": b"3", b"A/unexpected": b"4", account_key("A"): b"999"})
     problems = verify(database, rows, ["A"])
@@ -88,7 +88,7 @@ def test_long_steps_and_tables_stay_within_the_screen_width(capsys):
     assert output.count("x") == 300
 
 
-def test_a_range_history_records_only_changes():
+def test_range_history_records_only_changes():
     history = RangeHistory(0.0)
     for nodes, leader in (((1, 2, 3), 1), ((1, 2, 3), 0), ((3, 2, 1), 1), ((2, 3, 4), 4)):
         history.observe(range_status(nodes, leader))
@@ -96,7 +96,7 @@ def test_a_range_history_records_only_changes():
     assert history.leaders == [1, 4]
 
 
-def test_a_transfer_keeps_the_total_and_never_overdraws():
+def test_transfer_keeps_the_total_and_never_overdraws():
     balances = FakeDatabase({account_key("A"): b"10", account_key("B"): b"0"})
     assert transfer(balances, "A", "B", 7)
     assert balances == {account_key("A"): b"3", account_key("B"): b"7"}
@@ -104,7 +104,7 @@ def test_a_transfer_keeps_the_total_and_never_overdraws():
     assert balances == {account_key("A"): b"3", account_key("B"): b"7"}
 
 
-def test_an_account_sorts_after_the_airports_of_its_country():
+def test_account_sorts_after_the_airports_of_its_country():
     rows = airports.rows()
     assert len(rows) > 28_000
     assert all(key < account_key(key.split(b"/")[0].decode()) for key in rows)

@@ -1,4 +1,4 @@
-"""Which form of Argosy a clone measures."""
+"""Tests of the choice between the compiled and the interpreted build in a clone."""
 
 import os
 import sys
@@ -12,45 +12,47 @@ from argosy.bench.harness import compiled_build
 
 @pytest.fixture
 def clone(tmp_path, monkeypatch):
-    """One with a compiled form of its only module, and what is begun anew there."""
-    begun = []
-    monkeypatch.setattr(os, "execve", lambda program, command, environment: begun.append((command, environment)))
+    """Return a clone whose only module has a compiled build, and a list that records the calls of `os.execve`."""
+    exec_calls = []
+    monkeypatch.setattr(os, "execve", lambda program, command, environment: exec_calls.append((command, environment)))
     monkeypatch.setattr(sys, "argv", ["bench", "kv", "--read"])
     monkeypatch.delenv(compiled_build.INTERPRETED_ENV_VAR, raising=False)
-    for home in (tmp_path, tmp_path / compiled_build.COMPILED_BUILD_DIR):
-        (home / "argosy/node").mkdir(parents=True)
-        (home / "argosy/node/__init__.py").write_text("")
-        (home / "argosy/node/host.py").write_text("one")
-    (tmp_path / compiled_build.COMPILED_BUILD_DIR / f"argosy/node/host{EXTENSION_SUFFIXES[0]}").write_text("")
-    return tmp_path, begun
+    for root in (tmp_path, tmp_path / compiled_build.COMPILED_BUILD_DIR):
+        (root / "argosy/node/raftstore").mkdir(parents=True)
+        (root / "argosy/node/raftstore/__init__.py").write_text("")
+        (root / "argosy/node/raftstore/store.py").write_text("one")
+    (tmp_path / compiled_build.COMPILED_BUILD_DIR / f"argosy/node/raftstore/store{EXTENSION_SUFFIXES[0]}").touch()
+    return tmp_path, exec_calls
 
 
-def test_the_command_begins_anew_in_the_compiled_form(clone):
-    home, begun = clone
-    compiled_build.exec_compiled_build(home)
-    ((command, environment),) = begun
+def test_command_is_restarted_in_the_compiled_build(clone):
+    root, exec_calls = clone
+    compiled_build.exec_compiled_build(root)
+    ((command, environment),) = exec_calls
     assert command[1:] == ["-m", "argosy.bench", "kv", "--read"]
-    assert environment["PYTHONPATH"].split(os.pathsep)[0] == str(home / compiled_build.COMPILED_BUILD_DIR)
-    assert environment["PYTHONSAFEPATH"] == "1", "else the clone's own modules come first"
+    assert environment["PYTHONPATH"].split(os.pathsep)[0] == str(root / compiled_build.COMPILED_BUILD_DIR)
+    assert environment["PYTHONSAFEPATH"] == "1", "otherwise the clone's own modules take precedence"
 
 
-@pytest.mark.parametrize("source", ["host.py", "new.py"])
-def test_a_form_of_other_sources_is_not_measured_and_that_is_said(clone, capsys, source):
-    home, begun = clone
-    (home / "argosy/node" / source).write_text("another")
-    compiled_build.exec_compiled_build(home)
-    assert not begun
+@pytest.mark.parametrize("source", ["store.py", "new.py"])
+def test_outdated_compiled_build_is_skipped_with_a_warning(clone, capsys, source):
+    root, exec_calls = clone
+    (root / "argosy/node/raftstore" / source).write_text("another")
+    compiled_build.exec_compiled_build(root)
+    assert not exec_calls
     assert "make compiled" in capsys.readouterr().err
 
 
-def test_plain_python_is_measured_where_that_is_wanted_or_nothing_else_is_there(clone, capsys, monkeypatch):
-    home, begun = clone
+def test_interpreter_is_used_on_request_or_without_a_build(clone, capsys, monkeypatch):
+    root, exec_calls = clone
     monkeypatch.setenv(compiled_build.INTERPRETED_ENV_VAR, "1")
-    compiled_build.exec_compiled_build(home)
+    compiled_build.exec_compiled_build(root)
     monkeypatch.delenv(compiled_build.INTERPRETED_ENV_VAR)
-    # of another Python
-    next((home / compiled_build.COMPILED_BUILD_DIR / "argosy/node").glob(f"host{EXTENSION_SUFFIXES[0]}")).unlink()
-    compiled_build.exec_compiled_build(home)
-    compiled_build.exec_compiled_build(Path(home / "elsewhere"))
-    assert not begun
+    # A build for another Python version has no extension with this suffix.
+    next(
+        (root / compiled_build.COMPILED_BUILD_DIR / "argosy/node/raftstore").glob(f"store{EXTENSION_SUFFIXES[0]}")
+    ).unlink()
+    compiled_build.exec_compiled_build(root)
+    compiled_build.exec_compiled_build(Path(root / "elsewhere"))
+    assert not exec_calls
     assert not capsys.readouterr().err

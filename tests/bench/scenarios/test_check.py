@@ -1,4 +1,4 @@
-"""What decides when a checked run ends, when a node is killed in it, and what a broken promise looks like."""
+"""Tests of `bench check`: when a run ends, when its scheduled actions fire, and how it reports a violation."""
 
 import json
 
@@ -11,7 +11,7 @@ from argosy.bench.scenarios.check import CheckParams, RunProgress
 from argosy.testing.checkers.history import Violation
 
 
-def test_a_run_by_operations_does_what_is_due_before_the_next_one():
+def test_scheduled_actions_fire_at_their_operation_count():
     seen = []
     progress = RunProgress(
         CheckParams("bank", operations=6),
@@ -22,7 +22,7 @@ def test_a_run_by_operations_does_what_is_due_before_the_next_one():
     assert seen == [2, 4]
 
 
-def test_what_is_planned_is_done_even_if_a_run_by_time_is_over():
+def test_scheduled_actions_fire_even_after_the_time_limit():
     seen = []
     progress = RunProgress(CheckParams("bank", seconds=1e-9), [(0.5, lambda: seen.append("kill"))])
     while progress.next_step():
@@ -31,14 +31,14 @@ def test_what_is_planned_is_done_even_if_a_run_by_time_is_over():
 
 
 @pytest.mark.parametrize("command", sorted(main.commands))
-def test_every_command_explains_itself(command):
+def test_every_command_has_help(command):
     result = CliRunner().invoke(main, [command, "--help"])
     assert result.exit_code == 0
     assert len(result.output.splitlines()) > 3
 
 
-def test_json_begins_with_what_a_reader_must_know(monkeypatch):
-    monkeypatch.setattr(argosy.bench.scenarios.check, "run", lambda shape: {"peer": "argosy", "seen": shape.clients})
+def test_json_output_starts_with_the_environment(monkeypatch):
+    monkeypatch.setattr(argosy.bench.scenarios.check, "run", lambda params: {"peer": "argosy", "seen": params.clients})
     result = CliRunner().invoke(main, ["check", "--clients", "5", "--seed", "9", "--json"])
     about, row = map(json.loads, result.stdout.splitlines())
     assert row == {"peer": "argosy", "seen": 5}
@@ -47,19 +47,19 @@ def test_json_begins_with_what_a_reader_must_know(monkeypatch):
     assert {"python", "trio", "sqlite3"} <= about["about"]["versions"].keys()
 
 
-def test_ctrl_c_ends_with_its_exit_code_wherever_it_strikes(monkeypatch):
-    def interrupted(shape):
+def test_ctrl_c_in_an_exception_group_exits_with_130(monkeypatch):
+    def interrupted(params):
         raise BaseExceptionGroup("tasks", [KeyboardInterrupt()])
 
     monkeypatch.setattr(argosy.bench.scenarios.check, "run", interrupted)
     assert CliRunner().invoke(main, ["check"]).exit_code == 130
 
 
-def test_a_broken_promise_ends_with_its_report_and_an_exit_code(monkeypatch):
-    def broken(shape):
-        raise Violation(f"G0: {shape.workload} by {shape.clients}")
+def test_violation_is_printed_and_exits_with_1(monkeypatch):
+    def violate(params):
+        raise Violation(f"G0: {params.workload} by {params.clients}")
 
-    monkeypatch.setattr(argosy.bench.scenarios.check, "run", broken)
+    monkeypatch.setattr(argosy.bench.scenarios.check, "run", violate)
     result = CliRunner().invoke(main, ["check", "--workload", "lists", "--clients", "5"])
     assert result.exit_code == 1
     assert result.output == "Error: G0: lists by 5\n"

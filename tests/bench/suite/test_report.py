@@ -1,4 +1,4 @@
-"""The report from canned rows, well formed and self-contained; and the suite, which reports whatever was measured."""
+"""Tests of the HTML report, built from canned rows, and of the suite that reports whatever it has measured."""
 
 import base64
 import json
@@ -27,59 +27,66 @@ from argosy.bench.suite.suite import Suite
 from argosy.bench.workloads.ycsb import MIXES
 
 
-def runs(factor: float = 1.0, **more) -> list[RunResult]:
+def runs(factor: float = 1.0, **extra) -> list[RunResult]:
     latencies = [each * 10 / factor for each in range(1, 101)]
     return [
-        RunResult(1_000, each / factor, latencies, [50.0 / factor, 20.0, 20.0], 0.4, 0.1, **more)
+        RunResult(1_000, each / factor, latencies, [50.0 / factor, 20.0, 20.0], 0.4, 0.1, **extra)
         for each in (0.5, 0.6, 0.7)
     ]
 
 
-def canned() -> list[dict]:
+def canned_rows() -> list[dict]:
     rows: list[dict] = []
 
-    def part(name, *found):
-        rows.extend({"part": name, **row} for row in found)
+    def add_rows(name, *section_rows):
+        rows.extend({"part": name, **row} for row in section_rows)
 
-    for operation, width, depth in (("put", 64, 1), ("put", 8, 32), ("get", 64, 1)):
-        shape = {"nodes": 3, "connections": width, "inflight": depth, "ranges": 1}
+    for operation, connections, inflight in (("put", 64, 1), ("put", 8, 32), ("get", 64, 1)):
+        shape = {"nodes": 3, "connections": connections, "inflight": inflight, "ranges": 1}
         ours, theirs = summary_row("argosy", operation, shape, runs(2)), summary_row("etcd", operation, shape, runs())
-        part("kv", ours, theirs, ratio_row(ours, theirs))
+        add_rows("kv", ours, theirs, ratio_row(ours, theirs))
     ours, theirs = (
         summary_row("argosy", "transfer", {"clients": 64}, runs()),
         summary_row("etcd", "compare-and-put", {}, runs()),
     )
-    part("bank", ours, theirs, ratio_row(ours, theirs))
+    add_rows("bank", ours, theirs, ratio_row(ours, theirs))
     for name, mix in MIXES.items():
-        apart = {operation: [1_000.0, 2_000.0] for operation, _ in mix.weights}
-        part("ycsb", summary_row("argosy", f"ycsb-{name}", {"nodes": 3}, runs(by_operation=apart), mix=mix.description))
-    sized = []
+        latencies = {operation: [1_000.0, 2_000.0] for operation, _ in mix.weights}
+        add_rows(
+            "ycsb",
+            summary_row("argosy", f"ycsb-{name}", {"nodes": 3}, runs(by_operation=latencies), mix=mix.description),
+        )
+    scale_rows = []
     for nodes in (1, 3, 5, 7, 9):
-        more = {"cores_of_nodes": 1.5, "cores_of_load": 0.2, "cores_of_others": 0.1, "cores": 2, "limit": "cores"}
-        row = summary_row("argosy", "scale-put", {"nodes": nodes}, runs(), per_cpu_second=11_000 - nodes * 100, **more)
+        extra = {"cores_of_nodes": 1.5, "cores_of_load": 0.2, "cores_of_others": 0.1, "cores": 2, "limit": "cores"}
+        row = summary_row("argosy", "scale-put", {"nodes": nodes}, runs(), per_cpu_second=11_000 - nodes * 100, **extra)
         row["runs"]["per_cpu_second"] = [row["per_cpu_second"] - 100, row["per_cpu_second"] + 100]
-        sized.append(row)
-    part("scale", *sized, scaling_ratio(sized[-1], sized[1]))
+        scale_rows.append(row)
+    add_rows("scale", *scale_rows, scaling_ratio(scale_rows[-1], scale_rows[1]))
     samples = [(each / 50, 0.001 + (each == 90) * 0.8) for each in range(200)]
-    marks = [{"name": name, "begin": at, "end": at + 0.4} for at, name in enumerate(("calm", "split", "move", "kill"))]
-    whole = {
+    event_spans = [
+        {"name": name, "begin": at, "end": at + 0.4} for at, name in enumerate(("calm", "split", "move", "kill"))
+    ]
+    overall = {
         "timeline": events.latency_timeline(samples, 0.0),
-        "events": marks,
+        "events": event_spans,
         "failed": [{"at": 3.1, "outcome": "unknown"}],
     }
-    for event, spread in events.latencies_by_event(
+    for event, stats in events.latencies_by_event(
         samples, [ClusterEvent("calm", 0.0, 0.0), ClusterEvent("kill", 3.0, 3.4)]
     ):
-        part("events", {"operation": f"event-{event.name}", "shape": {"nodes": 4}, "seconds": 0.4, **spread})
-    part("events", {"operation": "events", "shape": {"nodes": 4}, **whole})
+        add_rows("events", {"operation": f"event-{event.name}", "shape": {"nodes": 4}, "seconds": 0.4, **stats})
+    add_rows("events", {"operation": "events", "shape": {"nodes": 4}, **overall})
     for operation in ("get", "put"):
         shape = {"keys": 10}
-        stores = [summary_row(name, f"embedded-{operation}", shape, runs()) for name in BACKENDS]
-        part("embedded", *stores, *(ratio_row(stores[0], each) for each in stores[1:]))
+        backends = [summary_row(name, f"embedded-{operation}", shape, runs()) for name in BACKENDS]
+        add_rows("embedded", *backends, *(ratio_row(backends[0], each) for each in backends[1:]))
     for operation in OPS_PER_CLOCK_CHECK:
         ours, theirs = (summary_row(name, f"sql-{operation}", {"rows": 10}, runs()) for name in CONNECTORS)
-        part("sql", ours, theirs, ratio_row(ours, theirs))
-    part("idle", {"peer": "argosy", "operation": "idle", "shape": {"ranges": 300}, "cpu_share_per_node": [0.01, 0.02]})
+        add_rows("sql", ours, theirs, ratio_row(ours, theirs))
+    add_rows(
+        "idle", {"peer": "argosy", "operation": "idle", "shape": {"ranges": 300}, "cpu_share_per_node": [0.01, 0.02]}
+    )
     return [
         environment_row("suite", {"seed": 1}),
         *rows,
@@ -89,158 +96,165 @@ def canned() -> list[dict]:
 
 @pytest.fixture(scope="module")
 def rows():
-    return canned()
+    return canned_rows()
 
 
 @pytest.fixture(scope="module")
-def written(tmp_path_factory, rows):
+def report_path(tmp_path_factory, rows):
     return html.write_report(tmp_path_factory.mktemp("report"), rows)
 
 
-def test_the_report_is_well_formed_and_stands_alone(written):
-    text = written.read_text()
+def test_report_is_well_formed_and_self_contained(report_path):
+    text = report_path.read_text()
     tree = ElementTree.fromstring(text.removeprefix("<!DOCTYPE html>\n"))
-    assert [each.text for each in tree.iter("h1")] == ["Argosy, measured"]
+    assert [each.text for each in tree.iter("h1")] == ["Argosy benchmark report"]
     sources = [each.get("src") for each in tree.iter("img")]
     assert len(sources) == 7
     assert all(base64.b64decode(each.partition("base64,")[2]).startswith(b"\x89PNG") for each in sources)
     assert not re.search(r"""(?:href|src)=["'](?!data:)|url\(|@import|<script|<link|https?://""", text)
 
 
-def test_pictures_stand_beside_it_too(written):
-    found = sorted(each.stem for each in written.parent.glob("*.png"))
-    assert found == ["bank", "embedded", "events", "kv", "scale", "sql", "ycsb"]
+def test_plots_are_also_saved_as_files(report_path):
+    names = sorted(each.stem for each in report_path.parent.glob("*.png"))
+    assert names == ["bank", "embedded", "events", "kv", "scale", "sql", "ycsb"]
 
 
-def test_requests_that_failed_are_one_mark_in_the_legend():
-    rows = [row for row in canned() if row.get("part") == "events"]
+def test_failed_requests_have_one_legend_entry():
+    rows = [row for row in canned_rows() if row.get("part") == "events"]
     rows[-1]["failed"] *= 3
     figure = plots.plot_events(rows)
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["max", "p99", "p50", "failed"]
 
 
-def test_the_report_says_what_a_reader_must_know(written):
-    text = written.read_text()
-    for part in SECTIONS:
-        assert f">{escape(part.title)}</h2>" in text
-    for each in ("cores", "GiB of memory", "Goal: at least 0.5", "Goal: at least 0.8", "argosy/etcd", "9/3 nodes"):
+def test_report_contains_sections_machine_goals_and_escaped_notes(report_path):
+    text = report_path.read_text()
+    for section in SECTIONS:
+        assert f">{escape(section.title)}</h2>" in text
+    goals = ("Goal: a ratio of at least 0.5", "Goal: a ratio of at least 0.8")
+    for each in ("cores", "GiB of memory", *goals, "argosy/etcd", "9/3 nodes"):
         assert each in text
     assert "1: reached." in text
-    assert "What limits, where it says “cores”" in text
+    assert "Bottleneck “cores”" in text
     assert "Not measured: &lt;time&gt; &amp; &quot;again&quot; were over" in text
 
 
-def test_a_goal_that_was_missed_or_not_measured_says_so():
+def test_missed_and_unmeasured_goals_are_marked():
     row = {"part": "bank", "ratio": "argosy/etcd", "operation": "transfer", "shape": {}, "per_second": 0.49}
     assert "0.49: missed." in html.render_page([row], {})
     assert "Not measured." in html.render_page([{"part": "bank", "note": "none"}], {})
 
 
-def test_the_report_can_be_made_anew_from_the_results(tmp_path, rows, written):
+def test_report_can_be_rebuilt_from_the_results_file(tmp_path, rows, report_path):
     results = tmp_path / "results.json"
     results.write_text("\n".join(map(json.dumps, rows)))
     result = CliRunner().invoke(main, ["report", str(results), "--output", str(tmp_path / "out")])
     assert result.exit_code == 0
-    assert (tmp_path / "out" / "report.html").read_text() == written.read_text()
+    assert (tmp_path / "out" / "report.html").read_text() == report_path.read_text()
 
 
-def fake(name: str, *rows, error: BaseException | None = None, seconds: float = 0.0) -> Section:
-    def run(seed, tell):
+def fake_section(name: str, *rows, error: BaseException | None = None, seconds: float = 0.0) -> Section:
+    def run(seed, progress):
         yield from ([{"peer": "argosy", "operation": name, "shape": {"seed": seed}, "value": row}] for row in rows)
         if error is not None:
             raise error
 
-    real = next(part for part in SECTIONS if part.name == name)
+    real = next(section for section in SECTIONS if section.name == name)
     return Section(name, real.title, real.text, real.columns, seconds, run)
 
 
-def measured(tmp_path, *parts: Section, minutes: float = 1.0) -> tuple[Suite, list, str]:
+def run_suite(tmp_path, *sections: Section, minutes: float = 1.0) -> tuple[Suite, list, str]:
     suite = Suite(tmp_path, minutes, 7, lambda text: None)
-    text = suite.run(environment_row("suite", {"seed": 7}), parts).read_text()
+    text = suite.run(environment_row("suite", {"seed": 7}), sections).read_text()
     rows = [json.loads(line) for line in (tmp_path / "results.json").read_text().splitlines()]
     assert rows == suite.rows
     return suite, [row.get("value", row.get("note")) for row in rows[1:]], text
 
 
-def test_a_suite_that_is_stopped_reports_what_it_has_and_what_it_has_not(tmp_path):
+def test_interrupted_suite_reports_finished_and_skipped_sections(tmp_path):
     stopped = BaseExceptionGroup("tasks", [KeyboardInterrupt()])
-    suite, found, text = measured(tmp_path, fake("idle", 1), fake("failover", 2, error=stopped), fake("events", 3))
+    suite, values, text = run_suite(
+        tmp_path, fake_section("idle", 1), fake_section("failover", 2, error=stopped), fake_section("events", 3)
+    )
     assert suite.interrupted
-    assert found == [1, 2, "Stopped in the middle.", "Not measured: the run was stopped before."]
-    assert "Stopped in the middle." in text
+    assert values == [1, 2, "Interrupted before the section was complete.", "Not measured: the run was interrupted."]
+    assert "Interrupted before the section was complete." in text
 
 
 def test_earlier_results_stay_until_something_is_measured(tmp_path):
-    measured(tmp_path, fake("idle", 1))
+    run_suite(tmp_path, fake_section("idle", 1))
     earlier = (tmp_path / "results.json").read_text()
-    stopped = fake("idle", error=BaseExceptionGroup("tasks", [KeyboardInterrupt()]))
-    Suite(tmp_path, 1.0, 8, lambda text: None).run(environment_row("suite", {"seed": 8}), [stopped, fake("events", 3)])
+    stopped = fake_section("idle", error=BaseExceptionGroup("tasks", [KeyboardInterrupt()]))
+    Suite(tmp_path, 1.0, 8, lambda text: None).run(
+        environment_row("suite", {"seed": 8}), [stopped, fake_section("events", 3)]
+    )
     assert (tmp_path / "results.json").read_text() == earlier
-    _, found, _ = measured(tmp_path, fake("idle", error=BenchFailed("no leader")), fake("failover", 2))
-    assert found == ["Failed: no leader", 2]
+    _, values, _ = run_suite(
+        tmp_path, fake_section("idle", error=BenchFailed("no leader")), fake_section("failover", 2)
+    )
+    assert values == ["Failed: no leader", 2]
 
 
-def test_a_part_that_fails_is_told_of_and_the_others_go_on(tmp_path):
-    failing = fake("idle", 1, error=ExceptionGroup("tasks", [BenchFailed("no leader")]))
-    suite, found, text = measured(tmp_path, failing, fake("failover", 2))
+def test_failed_section_is_reported_and_the_suite_continues(tmp_path):
+    failing = fake_section("idle", 1, error=ExceptionGroup("tasks", [BenchFailed("no leader")]))
+    suite, values, text = run_suite(tmp_path, failing, fake_section("failover", 2))
     assert not suite.interrupted
-    assert found == [1, "Failed: no leader", 2]
+    assert values == [1, "Failed: no leader", 2]
     assert "Failed: no leader" in text
 
 
-def test_a_part_that_would_take_longer_than_is_left_does_not_begin(tmp_path):
-    _, found, _ = measured(tmp_path, fake("idle", 1, seconds=61.0), fake("failover", 2, seconds=30.0))
-    assert found == ["Not measured: the 1 minutes of this run were over before.", 2]
+def test_section_that_exceeds_the_remaining_time_is_skipped(tmp_path):
+    _, values, _ = run_suite(tmp_path, fake_section("idle", 1, seconds=61.0), fake_section("failover", 2, seconds=30.0))
+    assert values == ["Not measured: it did not fit in the time limit of 1 minutes.", 2]
 
 
-def test_a_part_is_left_when_the_time_is_over_and_ends_what_it_started(tmp_path):
-    ended = []
+def test_section_is_stopped_and_closed_at_the_time_limit(tmp_path):
+    closed = []
 
-    def run(seed, tell):
+    def run(seed, progress):
         try:
             yield [{"value": 1}]
             yield [{"value": 2}]
         finally:
-            ended.append(True)
+            closed.append(True)
 
-    part = Section("idle", "", (), {}, -1.0, run)
-    _, found, _ = measured(tmp_path, part, minutes=0.0)
-    assert found == [1, "The 0 minutes of this run were over: it ended here."]
-    assert ended == [True]
+    section = Section("idle", "", (), {}, -1.0, run)
+    _, values, _ = run_suite(tmp_path, section, minutes=0.0)
+    assert values == [1, "Stopped here: the time limit of 0 minutes was reached."]
+    assert closed == [True]
 
 
-def test_a_part_that_took_too_long_is_reported_with_all_that_it_measured(tmp_path, monkeypatch):
-    rows = [row for row in canned() if row.get("part") == "events"]
-    monkeypatch.setattr("argosy.bench.scenarios.events.run", lambda shape, tell: rows)
-    part = replace(next(part for part in SECTIONS if part.name == "events"), estimated_seconds=-1.0)
-    suite, _, text = measured(tmp_path, part, minutes=0.0)
+def test_overrunning_section_keeps_all_its_rows(tmp_path, monkeypatch):
+    rows = [row for row in canned_rows() if row.get("part") == "events"]
+    monkeypatch.setattr("argosy.bench.scenarios.events.run", lambda params, progress: rows)
+    section = replace(next(section for section in SECTIONS if section.name == "events"), estimated_seconds=-1.0)
+    suite, _, text = run_suite(tmp_path, section, minutes=0.0)
     assert suite.rows[1:-1] == rows
     assert "data:image/png" in text
 
 
-def test_a_peer_that_is_not_installed_is_named(tmp_path, monkeypatch):
+def test_missing_baseline_is_noted_in_the_report(tmp_path, monkeypatch):
     monkeypatch.setattr("shutil.which", lambda program: None)
-    part = next(part for part in SECTIONS if part.name == "bank")
-    monkeypatch.setattr(argosy.bench.suite.suite.Suite, "_measure", lambda suite, part: None)
-    _, found, text = measured(tmp_path, part)
-    assert found == ["Not compared with etcd, which is not installed here."]
+    section = next(section for section in SECTIONS if section.name == "bank")
+    monkeypatch.setattr(argosy.bench.suite.suite.Suite, "_measure", lambda suite, section: None)
+    _, values, text = run_suite(tmp_path, section)
+    assert values == ["Not compared with etcd, which is not installed."]
     assert "Not compared with etcd" in text
 
 
-def test_the_command_line_knows_every_part():
-    assert tuple(part.name for part in SECTIONS) == SECTION_NAMES
+def test_command_line_lists_every_section():
+    assert tuple(section.name for section in SECTIONS) == SECTION_NAMES
 
 
 @pytest.mark.parametrize("command", [["suite"], ["report", __file__]])
-def test_a_report_without_matplotlib_is_refused_before_anything_is_measured(monkeypatch, tmp_path, command):
+def test_missing_matplotlib_fails_before_any_measurement(monkeypatch, tmp_path, command):
     monkeypatch.setattr(argosy.bench.cli, "find_spec", lambda name: None)
     result = CliRunner().invoke(main, [*command, "--output", str(tmp_path / "out")])
     assert result.exit_code == 1
-    assert "pip install 'argosy[bench]'" in result.output
+    assert "pip install '.[bench]'" in result.output
     assert not (tmp_path / "out").exists()
 
 
-def test_the_list_of_commands_begins_with_the_suite_and_cuts_no_line_off():
+def test_help_lists_suite_first_and_truncates_nothing():
     lines = CliRunner().invoke(main, ["--help"]).output.partition("Commands:\n")[2].splitlines()
     assert lines[0].split()[0] == "suite"
     assert len(lines) == len(main.commands)

@@ -2,7 +2,7 @@
 
 Frames are decoded only while a trace is enabled.
 
-    12.3456 n1 → n3 Append g7 2→3 t4 base=4@2 [5@2] commit=4       group 7, from replica 2 to replica 3, in term 4
+    12.3456 n1 → n3 Append g7 2→3 t4 prev=4@2 [5@2] commit=4       group 7, from replica 2 to replica 3, in term 4
     12.3461 c2 → n1 #33 ReadRequest g7 v2 ...                      request 33, sent with range version 2
     12.3467 n1 → c2 #33 = ReadResponse ...                         its reply
     12.3467   that frame is lost                                   a fault that affects the messages just above

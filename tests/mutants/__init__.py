@@ -1,12 +1,14 @@
-"""Planted bugs, and the sweep of the simulated world that has to find each of them.
+"""Mutation testing of the simulator, which must detect each of a list of injected bugs.
 
-    python -m tests.mutants                     every bug, on both cores; prints the table that ARCHITECTURE.md keeps
-    python -m tests.mutants --part raft         one part: raft, leases, node, link, disk, ranges, txn, sql
+    python -m tests.mutants                     run all mutants on all cores, and print a table of results
+    python -m tests.mutants --part raft         run one list: raft, leases, node, link, disk, ranges, txn or sql
     python -m tests.mutants --only votes-twice-in-a-term --seconds 60
 
-A `Mutant` is one small change of one file that breaks one rule. Each has a tree of its own, in which seeds of every
-workload that can meet it run, one after another and always the same ones, until one fails: by a checker, by an
-assertion, or because nothing moves any more. A bug that no seed finds shows a fault or a checker that the simulated
-world lacks.
-Read next: tests/mutants/mutant.py.
+A mutant is a small patch to one file that breaks one rule. It is applied to a copy of the source. A fixed sequence of
+seeds then runs there, with every workload that can reach the bug, until a checker or an assertion fails or the run
+hangs. A surviving mutant shows that the simulator lacks a fault or a checker.
+
+    __main__.py   the command line
+    mutant.py     the format of the lists (*.txt), and the code that applies a patch
+    sweep.py      the loop over seeds, which runs in the patched copy
 """

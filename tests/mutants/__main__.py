@@ -1,4 +1,4 @@
-"""Plant each bug in a tree of its own, sweep it, and print the table: bug, rule, found by, seeds, seconds."""
+"""Apply each mutant to a copy of the source, run seeds until one fails, and print a table of results."""
 
 import argparse
 import json
@@ -16,69 +16,74 @@ from rich.table import Table
 from argosy.testing.workloads import WORKLOADS
 from tests.mutants.mutant import LISTS, Mutant, listed, plant
 
-SECONDS = 300.0  # of one core, for each bug
-CONTROL_SECONDS = 60.0  # in which a tree without a bug must not fail
-COLUMNS = ("bug", "rule", "found by", "seeds", "seconds")
+SECONDS = 300.0  # CPU time per mutant
+CONTROL_SECONDS = 60.0  # CPU time for which the unmodified source must pass
+COLUMNS = ("mutant", "rule", "detected by", "seeds", "seconds")
 
 Result = dict[str, object]
 
 
-def hunt(mutant: Mutant | None, seconds: float, files: bool) -> Result:
-    """Sweep a tree with this bug, or without any, in a process of its own."""
-    with tempfile.TemporaryDirectory(prefix="argosy-mutant-") as folder:
-        plant(mutant, Path(folder))
+def run_mutant(mutant: Mutant | None, seconds: float, files: bool) -> Result:
+    """Run seeds in a child process, on a copy of the source with this mutant applied. None applies no patch."""
+    with tempfile.TemporaryDirectory(prefix="argosy-mutant-") as directory:
+        plant(mutant, Path(directory))
         workloads = sorted(WORKLOADS) if mutant is None else mutant.workloads
         disk = "files" if files else "simulated"
         command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, *workloads]
-        environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONHASHSEED": "0", "PYTHONPATH": folder}
-        done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=True)
-    result: Result = json.loads(done.stdout)
+        environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONHASHSEED": "0", "PYTHONPATH": directory}
+        process = subprocess.run(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True, check=True)
+    result: Result = json.loads(process.stdout)
     return result
 
 
-def rows_of(found: dict[Mutant, Result]) -> list[tuple[str, ...]]:
-    """The table's rows, in the order of the parts."""
+def table_rows(results: dict[Mutant, Result]) -> list[tuple[str, ...]]:
+    """Return one table row per mutant."""
     return [
-        (mutant.name, mutant.rule, str(row["found"] or "NOT FOUND"), str(row["seeds"]), f"{row['seconds']:.0f}")
-        for mutant, row in found.items()
+        (mutant.name, mutant.rule, str(row["found"] or "SURVIVED"), str(row["seeds"]), f"{row['seconds']:.0f}")
+        for mutant, row in results.items()
     ]
 
 
 def main(arguments: list[str]) -> int:
-    """1 if a bug was not found."""
+    """Run the selected mutants. Returns 1 if a mutant survives or the unmodified source fails, and otherwise 0."""
     parser = argparse.ArgumentParser(prog="python -m tests.mutants", description=__doc__)
-    parser.add_argument("--part", choices=LISTS, action="append", help="only this part; may be repeated")
+    parser.add_argument(
+        "--part", choices=LISTS, action="append", help="Run only this list of mutants. May be repeated."
+    )
     known = [each.name for part in LISTS for each in listed(part)]
-    parser.add_argument("--only", choices=known, action="append", metavar="BUG", help="only this bug; may be repeated")
-    parser.add_argument("--seconds", type=float, default=SECONDS, help="of one core for each bug")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="bugs hunted at a time")
-    parser.add_argument("--markdown", action="store_true", help="print the table as ARCHITECTURE.md keeps it")
+    parser.add_argument(
+        "--only", choices=known, action="append", metavar="MUTANT", help="Run only this mutant. May be repeated."
+    )
+    parser.add_argument("--seconds", type=float, default=SECONDS, help="Limit the CPU time per mutant.")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="Run this many mutants in parallel.")
+    parser.add_argument("--markdown", action="store_true", help="Print the table as Markdown.")
     options = parser.parse_args(arguments)
-    chosen = [each for part in options.part or LISTS for each in listed(part)]
+    selected = [each for part in options.part or LISTS for each in listed(part)]
     if options.only:
-        chosen = [each for part in LISTS for each in listed(part) if each.name in options.only]
-    for files in sorted({each.files for each in chosen}):
-        control = hunt(None, CONTROL_SECONDS, files)
+        selected = [each for part in LISTS for each in listed(part) if each.name in options.only]
+    for files in sorted({each.files for each in selected}):
+        control = run_mutant(None, CONTROL_SECONDS, files)
         if control["found"]:
-            print(f"without any bug: {control['found']} ({control['at']}): nothing can be told of others")
+            print(f"the unmodified source fails, so no mutant was run: {control['found']} ({control['at']})")
             return 1
-    found: dict[Mutant, Result] = {}
+    results: dict[Mutant, Result] = {}
     with Progress(console=Console(stderr=True)) as progress, ThreadPoolExecutor(options.jobs) as pool:
-        bar = progress.add_task("bugs", total=len(chosen))
-        futures = {pool.submit(hunt, each, options.seconds, each.files): each for each in chosen}
+        bar = progress.add_task("mutants", total=len(selected))
+        futures = {pool.submit(run_mutant, each, options.seconds, each.files): each for each in selected}
         try:
             for future in as_completed(futures):
                 mutant = futures[future]
-                row = found[mutant] = future.result()
-                said = f"{row['found'] or 'NOT FOUND'} ({row['seeds']} seeds, {row['seconds']:.0f} s)"
-                progress.console.print(f"{mutant.name}: {said}", soft_wrap=True)
+                row = results[mutant] = future.result()
+                summary = f"{row['found'] or 'SURVIVED'} ({row['seeds']} seeds, {row['seconds']:.0f} s)"
+                progress.console.print(f"{mutant.name}: {summary}", soft_wrap=True)
                 progress.advance(bar)
         finally:
             pool.shutdown(wait=False, cancel_futures=True)
-    found = {mutant: found[mutant] for mutant in chosen}
-    _print(rows_of(found), options.markdown)
-    missed = [mutant.name for mutant, row in found.items() if not row["found"]]
-    print(f"{len(found) - len(missed)} of {len(found)} bugs found" + (f"; not: {', '.join(missed)}" if missed else ""))
+    results = {mutant: results[mutant] for mutant in selected}
+    _print(table_rows(results), options.markdown)
+    missed = [mutant.name for mutant, row in results.items() if not row["found"]]
+    survivors = f"; survived: {', '.join(missed)}" if missed else ""
+    print(f"{len(results) - len(missed)} of {len(results)} mutants detected{survivors}")
     return 1 if missed else 0
 
 

@@ -1,14 +1,14 @@
-"""What a planted bug is, how it is written down, and how a tree that has it is made.
+"""Mutants: their file format, and the code that applies one to a copy of the source.
 
-Owns `Mutant`, the form of the lists beside it (`raft.txt`, `leases.txt`, …), and `plant`. A list holds paragraphs:
+Each list in this directory (`raft.txt`, `leases.txt`, …) has one paragraph per mutant:
 
     votes-twice-in-a-term | Raft 5.2 | node/raft/candidate.py
-    -     if not complete or raft.vote not in (0, source) or raft.leader:
-    +     if not complete or raft.leader:
+    -     if not up_to_date or raft.vote not in (0, source) or raft.leader:
+    +     if not up_to_date or raft.leader:
 
-name, what it breaks (a rule, a section of the paper, an entry of the list of traps), file; then whole lines of the
-file: gone (-), new (+) and kept (two blanks), which occur there exactly once. Does not own how a bug is found
-(sweep.py). Read next: tests/mutants/sweep.py.
+The first line gives the mutant's name, what it breaks (a rule, a section of the Raft paper, or a few words), and the
+file. The other lines are whole source lines, marked as removed (`-`), added (`+`) or unchanged (two spaces). The
+original lines must occur in the file exactly once. A paragraph that starts with `#` is a comment.
 """
 
 import shutil
@@ -24,7 +24,7 @@ PACKAGES = ("argosy", "bench", "sql_lite_frontend", "txn", "ranges", "node", "te
 
 @dataclass(frozen=True)
 class Mutant:
-    """One planted bug of a part: in the file at `path` the lines `before` become `after`."""
+    """One injected bug from the list `part`, which replaces the lines `before` with `after` in the file at `path`."""
 
     part: str
     name: str
@@ -35,43 +35,48 @@ class Mutant:
 
     @property
     def workloads(self) -> list[str]:
-        """Which hunt it: only `sql` goes through the front end, and the others are faster at what lies below.
+        """The workloads to run, in turn.
 
-        Every other one is the crowd, in which most things happen.
+        Only `sql` reaches the SQL front end, and the other workloads exercise the lower layers faster. Every second run
+        uses `crowd`, the contention workload, which reaches the most code paths.
         """
         others = sorted(WORKLOADS.keys() - {"sql", "crowd"})
         return ["sql"] if self.part == "sql" else [name for other in others for name in ("crowd", other)]
 
     @property
     def files(self) -> bool:
-        """Whether it is hunted with real files: a simulated disk runs none of the code that keeps them."""
+        """Whether the mutant needs real files, because the simulated disk bypasses the storage code."""
         return self.part == "disk"
 
     def mutated(self) -> str:
-        """The file's text with the bug in it. Raises ValueError if `before` is not there exactly once."""
+        """Return the patched text of the file. Raises `ValueError` unless `before` occurs exactly once."""
         text = (ROOT / self.path).read_text()
-        found = text.count("\n" + self.before)
-        if found != 1:
-            raise ValueError(f"{self.name}: {self.path} holds the lines that are to be changed {found} times")
+        occurrences = text.count("\n" + self.before)
+        if occurrences != 1:
+            raise ValueError(f"{self.name}: the lines to patch occur {occurrences} times in {self.path}, expected once")
         return text.replace("\n" + self.before, "\n" + self.after)
 
 
 def listed(part: str) -> list[Mutant]:
-    """The bugs of one list."""
+    """Return the mutants of one list."""
     paragraphs = (Path(__file__).parent / f"{part}.txt").read_text().split("\n\n")
-    return [_read(part, paragraph.strip("\n").split("\n")) for paragraph in paragraphs if not paragraph.startswith("#")]
+    return [
+        _parse(part, paragraph.strip("\n").split("\n")) for paragraph in paragraphs if not paragraph.startswith("#")
+    ]
 
 
-def _read(part: str, lines: list[str]) -> Mutant:
+def _parse(part: str, lines: list[str]) -> Mutant:
     name, rule, path = (each.strip() for each in lines[0].split("|"))
     before = [line[2:] for line in lines[1:] if line[:1] != "+"]
     after = [line[2:] for line in lines[1:] if line[:1] != "-"]
     return Mutant(part, name, rule, path, "\n".join((*before, "")), "\n".join((*after, "")))
 
 
-def plant(mutant: Mutant | None, folder: Path) -> None:
-    """Copy the packages that the simulated world needs to a folder, with the bug in them."""
+def plant(mutant: Mutant | None, directory: Path) -> None:
+    """Copy the packages that the simulator needs to `directory`, and apply the mutant there."""
     for package in PACKAGES:
-        shutil.copytree(ROOT / package, folder / package, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(
+            ROOT / package, directory / package, symlinks=True, ignore=shutil.ignore_patterns("__pycache__")
+        )
     if mutant is not None:
-        (folder / mutant.path).write_text(mutant.mutated())
+        (directory / mutant.path).write_text(mutant.mutated())

@@ -1,9 +1,9 @@
-"""The sweep of one tree: seeds of some workloads until one fails; prints one line of JSON.
+"""A loop over seeds that stops at the first failure, and prints the result as one line of JSON.
 
-    python -m tests.mutants.sweep SECONDS DISK WORKLOAD …        in a tree that has a bug; DISK: files or simulated
+    python -m tests.mutants.sweep SECONDS DISK WORKLOAD …        DISK is `files` or `simulated`
 
-Owns the order of the seeds, and what counts as a failure: an exception that is no slip of a name, and a seed that
-does not come to its end. Does not own the bugs. Read next: argosy/testing/runner/simulation.py.
+The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError` and
+`NameError` do not count, because they indicate an outdated patch.
 """
 
 import json
@@ -16,23 +16,28 @@ from types import FrameType
 from argosy.testing.runner.simulation import Simulation
 
 FIRST_SEED = 1000
-SEED_SECONDS_MAX = 120  # of a core, not of the clock: a seed takes two or three, one of SQL fifteen
+SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 
 
-class Stuck(Exception):
-    """A seed has not come to its end."""
+class SeedTimeout(Exception):
+    """A seed did not finish within its CPU time limit."""
 
 
 def sweep(seconds: float, workloads: Sequence[str], files: bool) -> dict[str, object]:
-    """What failed first, after how many seeds and seconds of a core; `found` is empty if nothing did."""
-    begun, count = time.process_time(), 0
-    while time.process_time() - begun < seconds:
+    """Return the first failure, with the number of seeds and the CPU time used. `found` is empty if no seed failed."""
+    started_at, count = time.process_time(), 0
+    while time.process_time() - started_at < seconds:
         seed, workload = FIRST_SEED + count, workloads[count % len(workloads)]
         count += 1
-        found = _failure(seed, workload, files)
-        if found:
-            return {"found": found, "at": f"{workload} {seed}", "seeds": count, "seconds": time.process_time() - begun}
-    return {"found": "", "at": "", "seeds": count, "seconds": time.process_time() - begun}
+        failure = _failure(seed, workload, files)
+        if failure:
+            return {
+                "found": failure,
+                "at": f"{workload} {seed}",
+                "seeds": count,
+                "seconds": time.process_time() - started_at,
+            }
+    return {"found": "", "at": "", "seeds": count, "seconds": time.process_time() - started_at}
 
 
 def _failure(seed: int, workload: str, files: bool) -> str:
@@ -40,7 +45,7 @@ def _failure(seed: int, workload: str, files: bool) -> str:
     try:
         Simulation(seed, workload, files=files).run()
     except (AttributeError, NameError):
-        raise  # the planted lines name what is no more: that is no find
+        raise  # The patch uses a name that does not exist, which is not a detection.
     except Exception as error:
         name = type(error).__name__
         return f"{name}: {error}".split("\n", 1)[0][:200]
@@ -49,10 +54,10 @@ def _failure(seed: int, workload: str, files: bool) -> str:
     return ""
 
 
-def _stuck(_: int, __: FrameType | None) -> None:
-    raise Stuck(f"not at its end after {SEED_SECONDS_MAX} s")
+def _on_timeout(_: int, __: FrameType | None) -> None:
+    raise SeedTimeout(f"the seed did not finish within {SEED_SECONDS_MAX} s")
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGPROF, _stuck)
+    signal.signal(signal.SIGPROF, _on_timeout)
     print(json.dumps(sweep(float(sys.argv[1]), sys.argv[3:], sys.argv[2] == "files")))

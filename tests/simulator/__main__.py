@@ -1,4 +1,4 @@
-"""The command line of the simulator: run seeds, and see what happened."""
+"""The simulator's command line: `python -m tests.simulator`."""
 
 import sys
 from typing import Any
@@ -13,50 +13,61 @@ from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, run_simulation
 
 
 class FaultIndexes(click.ParamType):
-    """Places in a schedule of faults."""
+    """A list of indexes into a fault schedule."""
 
-    name = "PLACES"
+    name = "INDEXES"
 
     def convert(self, value: Any, parameter: Any, context: Any) -> tuple[int, ...]:
-        """`3,7,12`, or `none`."""
+        """Parse a list such as `3,7,12`, or `none`."""
         if not isinstance(value, str) or value == "none":
             return () if value == "none" else value
         try:
             return tuple(sorted({int(each) for each in value.split(",")}))
         except ValueError:
-            self.fail(f"{value!r} is neither `none` nor places such as 3,7,12", parameter, context)
+            self.fail(f"expected `none` or fault indexes such as 3,7,12, not {value!r}", parameter, context)
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
-@click.option("--seed", required=True, type=int, help="What everything is drawn from.")
-@click.option("--count", default=1, type=click.IntRange(1), help="So many seeds, beginning with this one.")
-@click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="What the clients do.")
-@click.option("--seconds", default=DEFAULT_SECONDS, type=StrictFloatRange(0.1), help="Simulated seconds of faults.")
-@click.option("--minutes", type=StrictFloatRange(0.01), help="The same in minutes.", show_default=False)
-@click.option("--nodes", default=0, type=click.IntRange(0, 9), help="So many nodes; 0: drawn from the seed.")
-@click.option("--faults", type=FaultIndexes(), help="Only these faults of the seed's schedule: 3,7,12 or none.")
-@click.option("--files", is_flag=True, help="Real journals and states, in a folder that is removed.")
-@click.option("--wild-clocks", is_flag=True, help="Clocks beyond their bound: only Raft's safety is checked.")
-@click.option("--leases/--no-leases", default=True, help="Without them: plain Raft, a round for each read, no sleep.")
-@click.option("--notes", is_flag=True, help="Print faults, crashes, orders and changes of roles.")
-@click.option("--trace", "frames", is_flag=True, help="Print every message too.")
-@click.option("--lines", default=TRACE_TAIL_LINES, type=click.IntRange(0), help="Of the trace, before a failure.")
-@click.option("--shrink/--no-shrink", "smaller", default=True, help="Look for the faults that a failure takes.")
-@click.option("--shrink-seconds", default=SHRINK_SECONDS, type=StrictFloatRange(1), help="For so long at most.")
+@click.option("--seed", required=True, type=int, help="Derive the cluster, faults and operations from this seed.")
+@click.option("--count", default=1, type=click.IntRange(1), help="Run this many consecutive seeds.")
+@click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="Run this client workload.")
+@click.option(
+    "--seconds",
+    default=DEFAULT_SECONDS,
+    type=StrictFloatRange(0.1),
+    help="Inject faults for this many simulated seconds.",
+)
+@click.option("--minutes", type=StrictFloatRange(0.01), help="Give that duration in minutes.", show_default=False)
+@click.option("--nodes", default=0, type=click.IntRange(0, 9), help="Start this many nodes; 0 lets the seed choose.")
+@click.option("--faults", type=FaultIndexes(), help="Inject only these faults of the schedule: 3,7,12 or none.")
+@click.option("--files", is_flag=True, help="Use real log and state stores, in a temporary directory.")
+@click.option("--wild-clocks", is_flag=True, help="Let clocks exceed their drift bound, and check only Raft safety.")
+@click.option(
+    "--leases/--no-leases", default=True, help="Use leases, or plain Raft with ReadIndex and without quiescence."
+)
+@click.option("--notes", is_flag=True, help="Print faults, crashes, admin operations and role changes.")
+@click.option("--trace", "frames", is_flag=True, help="Print every message, in addition to the output of --notes.")
+@click.option(
+    "--lines", default=TRACE_TAIL_LINES, type=click.IntRange(0), help="Print this many trace lines before a failure."
+)
+@click.option("--shrink/--no-shrink", default=True, help="Search for the fewest faults that reproduce a failure.")
+@click.option(
+    "--shrink-seconds", default=SHRINK_SECONDS, type=StrictFloatRange(1), help="Limit the real time of that search."
+)
 def main(**options: Any) -> None:
-    """Run a whole cluster under faults in simulated time, and check what it promises.
+    """Run a whole cluster under faults in simulated time, and check its guarantees.
 
-    A seed stands for one history: the same line gives the same messages, on every machine. Exit code 1 if a promise
-    was broken; then it prints the line that shows it again, the last of what was said before it, and, after some
-    tries, the few faults that it takes.
+    The same command produces the same history on every machine. If a guarantee is violated, the exit code is 1. The
+    output then shows the command that replays the failure, the end of the trace, and the fewest faults that were found
+    to reproduce it.
 
     \b
-    One seed, with all that is said:  python -m tests.simulator --seed 8271 --workload lists --trace
-    A hundred seeds:                  python -m tests.simulator --seed 1000 --count 100 --workload registers
-    A long run of five nodes:         python -m tests.simulator --seed 5 --minutes 10 --nodes 5
-    On real files:                    python -m tests.simulator --seed 5 --files
-    Without any fault:                python -m tests.simulator --seed 5 --faults none
-    Fresh seeds, all workloads:       make soak MINUTES=10
+    One seed, with every message:  python -m tests.simulator --seed 8271 --workload lists --trace
+    A hundred seeds:               python -m tests.simulator --seed 1000 --count 100 --workload registers
+    A long run with five nodes:    python -m tests.simulator --seed 5 --minutes 10 --nodes 5
+    On real files:                 python -m tests.simulator --seed 5 --files
+    Without faults:                python -m tests.simulator --seed 5 --faults none
+    Fresh seeds, all workloads:    make soak MINUTES=10
     """
     seconds = 60 * options["minutes"] if options["minutes"] else options["seconds"]
     for seed in range(options["seed"], options["seed"] + options["count"]):
@@ -69,7 +80,7 @@ def main(**options: Any) -> None:
             enable_trace(simulation, click.echo, frames=options["frames"])
         failure = run_simulation(simulation)
         if failure is not None:
-            report_failure(run, failure, click.echo, options["lines"], options["smaller"] and options["shrink_seconds"])
+            report_failure(run, failure, click.echo, options["lines"], options["shrink"] and options["shrink_seconds"])
             sys.exit(1)
         click.echo(f"{seed} " + " ".join(f"{name}={count}" for name, count in simulation.totals().items()))
 

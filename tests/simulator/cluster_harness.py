@@ -1,4 +1,4 @@
-"""A cluster of the simulated world that has formed and spread, for tests that do one thing to it."""
+"""A bootstrapped, fully replicated simulated cluster for tests that inject specific faults."""
 
 from collections.abc import Callable
 from random import Random
@@ -16,7 +16,7 @@ RANGE_ID = 1
 
 
 class ClusterHarness(Simulation):
-    """A cluster without a nemesis, for one caller."""
+    """A simulation without scheduled faults or workload clients, which the test drives through the admin client."""
 
     def __init__(self, seed: int = 1, nodes: int = 3) -> None:
         super().__init__(seed, nodes=nodes, clients=0, ranges=1)
@@ -26,11 +26,12 @@ class ClusterHarness(Simulation):
         self.admin_client.database.timeout = 10.0
         self.bootstrap()
         self.put(b"first", b"row")
-        assert self.world.run(60.0, self.is_fully_replicated), "every node becomes a voter of every group"
-        self.execute(self.admin_client.client.router.locate(USER_SPACE + b"first", 5.0))  # and the client hears of it
+        assert self.world.run(60.0, self.is_fully_replicated), "both groups reach three voters"
+        # Refresh the client's range cache.
+        self.execute(self.admin_client.client.router.locate(USER_SPACE + b"first", 5.0))
 
     def execute(self, coroutine: Coro[Any], seconds: float = 60.0) -> Any:
-        return self._run_until_done("the answer", seconds, coroutine)
+        return self._run_until_done("the call", seconds, coroutine)
 
     def put(self, key: bytes, value: bytes) -> None:
         self.execute(self.admin_client.database.put(key, value))
@@ -39,23 +40,25 @@ class ClusterHarness(Simulation):
         return self.execute(self.admin_client.database.get(key))
 
     def is_fully_replicated(self) -> bool:
-        """Both groups have three voters, on nodes that live, and each of them knows."""
+        """Return whether both groups have three replicas on running nodes, each of which lists all three as voters."""
         for group_id in (0, RANGE_ID):
             running = [
                 (node.node, node.store.replicas.by_group.get(group_id)) for node in self.cluster.nodes if node.up
             ]
-            held = {node: replica for node, replica in running if replica is not None and replica.machine is not None}
-            voters = [{member.node for member in replica.configuration.voters} for replica in held.values()]
-            if len(held) != 3 or any(each != set(held) for each in voters):
+            replicas = {
+                node: replica for node, replica in running if replica is not None and replica.machine is not None
+            }
+            voters = [{member.node for member in replica.configuration.voters} for replica in replicas.values()]
+            if len(replicas) != 3 or any(each != set(replicas) for each in voters):
                 return False
         return True
 
     def inject(self, fault: Callable[[FaultContext], str], seed: int = 1) -> str:
-        """Carry a fault out now; what it says."""
+        """Inject a fault now, and return its description. The description is empty if the fault had no target."""
         return fault(FaultContext(self.cluster, Random(seed), lambda: False))
 
     def leader(self, group_id: int = RANGE_ID) -> SimNode:
-        """The node that leads the range, or another group."""
+        """Return the node that leads the group, by default the first range."""
         return next(
             node
             for node in self.cluster.nodes
@@ -72,5 +75,5 @@ class ClusterHarness(Simulation):
                 failures.append(error)
 
         self.execute(attempt())
-        assert failures, "the write was taken"
+        assert failures, "the write succeeded"
         return failures[0]

@@ -1,7 +1,6 @@
-"""What a person gets of a run that failed: lines to paste, the last of its trace, the faults that it takes.
+"""The report of a failed run: the command that replays it, the end of its trace, and the faults that it needs.
 
-Owns the report. The run is repeated for its trace, which is the same to the last message. Does not own the search
-for the least faults (argosy/testing/runner/shrink.py). Read next: argosy/testing/runner/trace.py.
+Runs are deterministic, so the trace is obtained by repeating the run.
 """
 
 import time
@@ -24,16 +23,16 @@ Echo = Callable[[str], None]
 def report_failure(
     run: RunConfig, failure: RunFailure, echo: Echo, lines: int = TRACE_TAIL_LINES, shrink_seconds: float = 0.0
 ) -> None:
-    """Say all there is to say of a failure; with `shrink_seconds` look for the faults that it takes, for so long."""
+    """Print the report. If `shrink_seconds` is set, spend up to that long searching for the fewest failing faults."""
     echo(f"FAILED at {failure.at:.4f} s: {failure.kind}")
-    echo(f"\nTo see it again, every message of it:\n    {run.command_line()} --trace")
+    echo(f"\nTo replay it with every message:\n    {run.command_line()} --trace")
     path = Path(gettempdir()) / f"argosy-{run.workload}-{run.seed}.trace"
     tail, repeated = _rerun_with_trace(run, path, lines)
-    echo(f"\nThe last {len(tail)} lines before it, of all those in {path}:")
+    echo(f"\nThe last {len(tail)} lines of the trace (the full trace is in {path}):")
     for line in tail:
         echo(line)
     if repeated is None or repeated.kind != failure.kind:
-        echo(f"\nIT IS NOT THE SAME WHEN RUN AGAIN: {repeated.kind if repeated else 'nothing fails'}")
+        echo(f"\nTHE REPLAY HAD A DIFFERENT RESULT: {repeated.kind if repeated else 'no failure'}")
     echo(f"\n{failure.message.rstrip()}")
     if shrink_seconds:
         _shrink_and_report(run, failure, echo, shrink_seconds)
@@ -51,13 +50,13 @@ def _rerun_with_trace(run: RunConfig, path: Path, lines: int) -> tuple[deque[str
         file.write(f"# {run.command_line()} --trace\n")
         enable_trace(simulation, write)
         failure = run_simulation(simulation)
-        file.write(f"\n# {failure.message if failure else 'no failure'}\n# the replicas as it ended\n")
+        file.write(f"\n# {failure.message if failure else 'no failure'}\n# final state of the replicas\n")
         file.writelines(f"{line}\n" for line in describe_replicas(simulation.cluster))
     return tail, failure
 
 
 def _shrink_and_report(run: RunConfig, failure: RunFailure, echo: Echo, seconds: float) -> None:
-    """Which faults it takes, and the line that runs only those."""
+    """Print the fewest faults that reproduce the failure, and the command that injects only those."""
     deadline = time.monotonic() + seconds
     indexes = run.fault_indexes()
     tries = 0
@@ -65,16 +64,17 @@ def _shrink_and_report(run: RunConfig, failure: RunFailure, echo: Echo, seconds:
     def fails(subset: tuple[int, ...]) -> bool:
         nonlocal tries
         tries += 1
-        found = run_simulation(run.with_faults(subset).create_simulation())
-        return found is not None and found.kind == failure.kind
+        result = run_simulation(run.with_faults(subset).create_simulation())
+        return result is not None and result.kind == failure.kind
 
-    def over() -> bool:
+    def out_of_time() -> bool:
         return time.monotonic() >= deadline
 
-    echo(f"\nLooking for the faults that it takes, of {len(indexes)}, for {seconds:g} s at most …")
-    needed = shrink(indexes, fails, over)
-    echo(f"It takes {len(needed)} faults, after {tries} tries{' (out of time: maybe fewer)' if over() else ''}:")
+    echo(f"\nShrinking the schedule of {len(indexes)} faults for up to {seconds:g} s …")
+    needed = shrink(indexes, fails, out_of_time)
+    caveat = " (out of time; fewer may be enough)" if out_of_time() else ""
+    echo(f"Shrunk to {len(needed)} faults in {tries} runs{caveat}:")
     for fault in generate_schedule(run.seed, run.seconds):
         if fault.index in needed:
             echo(f"    {fault}")
-    echo(f"To run only these:\n    {run.with_faults(needed).command_line()} --trace")
+    echo(f"To replay it with only these faults:\n    {run.with_faults(needed).command_line()} --trace")

@@ -1,7 +1,7 @@
-"""Prints a digest of the simulator's trace for fixed seeds: `python -m tests.simulator.fingerprint [DIRECTORY]`.
+"""A digest of the simulator's trace for fixed seeds: `python -m tests.simulator.fingerprint [DIRECTORY]`.
 
-Run it before and after a refactoring. The digests cover the time, order and numbers of every message and fault, but
-no words, so renaming leaves them unchanged. With DIRECTORY, the traces are saved there so that they can be compared.
+Run it before and after a refactoring. The digests cover the time, order and numbers of every message and fault, but no
+words, so renaming leaves them unchanged. With DIRECTORY, the traces are saved there so that they can be compared.
 """
 
 import hashlib

@@ -1,8 +1,4 @@
-"""One run of the simulator: what tells it apart, the line that repeats it, and how it failed.
-
-Owns `Run`, `Failure`, and which failures are of one kind. Does not own what is printed (failures.py).
-Read next: tests/simulator/__main__.py.
-"""
+"""The parameters of one simulator run, the command that replays it, and the classification of its failure."""
 
 import re
 import traceback
@@ -14,13 +10,13 @@ from argosy.testing.runner.simulation import Simulation
 
 DEFAULT_SECONDS = 30.0
 PROJECT_ROOT = Path(__file__).resolve().parents[2]
-# what differs from run to run in one kind of failure
+# Matches the bytes and numbers in a message, which vary between failures of the same kind.
 VARIABLE_PARTS = re.compile(r"b'(?:[^'\\]|\\.)*'|\d+(?:[.,:@ ]+\d+)*")
 
 
 @dataclass(frozen=True)
 class RunConfig:
-    """What one simulation is made of. `nodes` 0: drawn from the seed. `faults` None: all of the schedule."""
+    """The parameters of one run. `nodes=0` lets the seed choose the count, and `faults=None` injects all faults."""
 
     seed: int
     workload: str = "bank"
@@ -32,23 +28,23 @@ class RunConfig:
     leases: bool = True
 
     def create_simulation(self) -> Simulation:
-        """Ready to run."""
+        """Return a simulation with these parameters that has not run yet."""
         return Simulation(
             self.seed, self.workload, self.seconds, self.nodes,
             faults=self.faults, files=self.files, wild_clocks=self.wild_clocks, leases=self.leases,
         )  # fmt: skip
 
     def fault_indexes(self) -> tuple[int, ...]:
-        """The faults that strike, by their places in the seed's schedule."""
-        found = tuple(each.index for each in generate_schedule(self.seed, self.seconds))
-        return found if self.faults is None else tuple(each for each in found if each in self.faults)
+        """Return the schedule indexes of the faults that this run injects."""
+        indexes = tuple(each.index for each in generate_schedule(self.seed, self.seconds))
+        return indexes if self.faults is None else tuple(each for each in indexes if each in self.faults)
 
     def with_faults(self, faults: tuple[int, ...]) -> "RunConfig":
-        """The same with these faults only."""
+        """Return a copy that injects only these faults."""
         return replace(self, faults=faults)
 
     def command_line(self) -> str:
-        """The command that runs it again."""
+        """Return the command that replays this run."""
         words = [f"python -m tests.simulator --seed {self.seed} --workload {self.workload} --seconds {self.seconds:g}"]
         if self.nodes:
             words.append(f"--nodes {self.nodes}")
@@ -65,7 +61,7 @@ class RunConfig:
 
 @dataclass(frozen=True)
 class RunFailure:
-    """What ended a run before its end, at a simulated moment."""
+    """A failure at the simulated time `at`. Failures with the same `kind` count as the same bug."""
 
     kind: str
     message: str
@@ -73,7 +69,7 @@ class RunFailure:
 
 
 def run_simulation(simulation: Simulation) -> RunFailure | None:
-    """Run it; how it failed, None if all promises were kept."""
+    """Run the simulation. Returns its failure, or None if all guarantees held."""
     try:
         simulation.run()
     except Exception as error:
@@ -83,7 +79,7 @@ def run_simulation(simulation: Simulation) -> RunFailure | None:
 
 
 def _failure_signature(error: Exception) -> str:
-    """Where in the project it was raised, and its first line without what changes from run to run."""
+    """Return the project function that raised the error, and the message's first line without its variable parts."""
     frames = [
         each for each in traceback.extract_tb(error.__traceback__) if Path(each.filename).is_relative_to(PROJECT_ROOT)
     ]

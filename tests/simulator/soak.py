@@ -1,7 +1,6 @@
-"""Fresh seeds on all cores, for as long as one likes: `make soak`, or `python -m tests.simulator.soak --minutes 10`.
+"""The soak test, which runs fresh seeds on all cores: `make soak`, or `python -m tests.simulator.soak --minutes 10`.
 
-Owns the worker processes, what they add up to, and what is printed. Does not own a run (runs.py) nor the list of what
-must be reached (argosy/testing/runner/coverage_points.py). Read next: tests/simulator/runs.py.
+It fails on a violation, or if a coverage probe (argosy/testing/runner/coverage_points.py) is not reached in time.
 """
 
 import os
@@ -25,12 +24,12 @@ from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, RunFailure, run_simulation
 
-LONG_EVERY = 10  # each tenth run goes on for ten times as long; every workload has its turn at that
+LONG_EVERY = 10  # Every tenth run is ten times as long. All workloads get long runs in turn.
 LONG_FACTOR = 10
-FILES_EVERY = 25  # each so manieth run has real files
-WILD_CLOCKS_EVERY = 10  # and each so manieth has clocks beyond their bound
-NO_LEASES_EVERY = 20  # and each so manieth has no leases
-HANG_SECONDS = 600.0  # of real time without an end of one run
+FILES_EVERY = 25  # One run in this many uses real files.
+WILD_CLOCKS_EVERY = 10  # One run in this many lets clocks exceed their drift bound.
+NO_LEASES_EVERY = 20  # One run in this many has no leases.
+HANG_SECONDS = 600.0  # A run that takes this much real time counts as hung.
 POLL_SECONDS = 0.5
 SEED_LIMIT = 1 << 31
 SPAWN = get_context("spawn")
@@ -38,32 +37,32 @@ SPAWN = get_context("spawn")
 
 @dataclass
 class SoakResult:
-    """What came of one run, or of many of them."""
+    """The result of one run, or the sum of several."""
 
     run: RunConfig | None = None
     failure: RunFailure | None = None
     runs: int = 0
     simulated_seconds: float = 0.0
-    max_recovery_seconds: float = 0.0  # the longest
+    max_recovery_seconds: float = 0.0
     probe_hits: Counter[str] = field(default_factory=Counter)
     faults: Counter[str] = field(default_factory=Counter)
     totals: Counter[str] = field(default_factory=Counter)
 
     def merge(self, other: "SoakResult") -> None:
-        """Take another one in."""
+        """Add another result to this one."""
         self.runs += other.runs
         self.simulated_seconds += other.simulated_seconds
         self.max_recovery_seconds = max(self.max_recovery_seconds, other.max_recovery_seconds)
-        for mine, theirs in zip(self.counters(), other.counters(), strict=True):
-            mine.update(theirs)
+        for counter, other_counter in zip(self.counters(), other.counters(), strict=True):
+            counter.update(other_counter)
 
     def counters(self) -> tuple[Counter[str], ...]:
-        """All of them."""
+        """Return the counters that `merge` adds up."""
         return self.probe_hits, self.faults, self.totals
 
 
 def execute_run(run: RunConfig) -> SoakResult:
-    """One run, counted."""
+    """Execute one run with the coverage probes enabled."""
     with measure_coverage(PROBES) as reached:
         simulation = run.create_simulation()
         failure = run_simulation(simulation)
@@ -74,31 +73,28 @@ def execute_run(run: RunConfig) -> SoakResult:
 
 
 def unreached_probes(probes: tuple[CoverageProbe, ...], result: SoakResult) -> list[CoverageProbe]:
-    """What this soak has not reached."""
+    """Return the probes without any hit."""
     return [probe for probe in probes if not result.probe_hits[probe.name]]
 
 
 def coverage_gaps(probes: tuple[CoverageProbe, ...], result: SoakResult) -> list[str]:
-    """What must be reached in so much simulated time, and was not."""
+    """Return the names of the unreached probes whose budget of simulated hours is used up."""
     return [probe.name for probe in unreached_probes(probes, result) if 3600 * probe.hours <= result.simulated_seconds]
 
 
 def format_coverage_gaps(probes: tuple[CoverageProbe, ...], result: SoakResult) -> Iterator[str]:
-    """What was not reached: whether that is a failure, or the soak was too short to tell."""
-    hours, left, missing = (
-        result.simulated_seconds / 3600,
-        unreached_probes(probes, result),
-        coverage_gaps(probes, result),
-    )
-    for due in sorted({probe.hours for probe in left if probe.name not in missing}):
-        names = "; ".join(probe.name for probe in left if probe.hours == due)
-        yield f"\nnot reached, and no failure with less than {due:g} simulated hours: {names}"
+    """Yield lines that list the unreached probes, and say whether the soak was long enough for that to be a failure."""
+    hours = result.simulated_seconds / 3600
+    unreached, missing = unreached_probes(probes, result), coverage_gaps(probes, result)
+    for budget in sorted({probe.hours for probe in unreached if probe.name not in missing}):
+        names = "; ".join(probe.name for probe in unreached if probe.hours == budget)
+        yield f"\nnot reached (allowed in a soak of under {budget:g} simulated hours): {names}"
     if missing:
         yield f"\nNEVER REACHED in {hours:.1f} simulated hours: " + "; ".join(missing)
 
 
 def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
-    """One after another, all workloads in turn."""
+    """Yield runs with consecutive seeds, cycling through the workloads."""
     workloads = sorted(WORKLOADS)
     number = 0
     while True:
@@ -112,7 +108,7 @@ def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
 
 
 def worker_main(pipe: Any) -> None:
-    """The life of a worker; whoever started it ends it."""
+    """Execute the runs that arrive on the pipe. The worker ignores Ctrl-C, because its parent terminates it."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     while True:
         try:
@@ -123,41 +119,41 @@ def worker_main(pipe: Any) -> None:
 
 
 class Worker:
-    """A process that carries out one run at a time."""
+    """A process that executes one run at a time."""
 
     def __init__(self) -> None:
-        self.pipe, theirs = SPAWN.Pipe()
-        self.process = SPAWN.Process(target=worker_main, args=(theirs,), daemon=True)
+        self.pipe, child_pipe = SPAWN.Pipe()
+        self.process = SPAWN.Process(target=worker_main, args=(child_pipe,), daemon=True)
         self.process.start()
-        theirs.close()
+        child_pipe.close()
         self.run: RunConfig | None = None
         self.started_at = 0.0
 
     def submit(self, run: RunConfig) -> None:
-        """Begin a run."""
+        """Start a run."""
         self.run, self.started_at = run, time.monotonic()
         self.pipe.send(run)
 
     def receive_result(self) -> SoakResult:
-        """What came of it; a process that died, or was ended because it hung, counts as a failure of the run."""
+        """Return the run's result. If the process died, or was killed because it hung, the run counts as failed."""
         run, self.run = self.run, None
         try:
             result: SoakResult = self.pipe.recv()
         except (EOFError, ConnectionError):
             hung = time.monotonic() - self.started_at > HANG_SECONDS
-            kind = f"no end within {HANG_SECONDS:.0f} real seconds" if hung else "the process ended without a word"
+            kind = f"the run hung for {HANG_SECONDS:.0f} real seconds" if hung else "the worker exited without a result"
             result = SoakResult(run, RunFailure(kind, "", 0.0), 1)
         return result
 
     def terminate(self) -> None:
-        """Now."""
+        """Kill the process, and wait for it to exit."""
         self.process.kill()
         self.process.join()
         self.pipe.close()
 
 
 class Soak:
-    """Workers, and what they have found so far."""
+    """A pool of workers and their accumulated results."""
 
     def __init__(self, seed: int, seconds: float, processes: int, echo: Any) -> None:
         self.total = SoakResult()
@@ -168,13 +164,13 @@ class Soak:
         self._workers = [Worker() for _ in range(processes)]
 
     def run_until(self, deadline: float, stop_at_failure: bool, on_progress: Any) -> None:
-        """Until it is so late; what is under way then counts for nothing."""
+        """Keep the workers busy until `deadline`. Runs that are still in progress then are not counted."""
         while time.monotonic() < deadline and not (self.failures and stop_at_failure):
             for worker in self._workers:
                 if worker.run is None:
                     worker.submit(next(self._runs))
                 elif time.monotonic() - worker.started_at > HANG_SECONDS:
-                    worker.process.kill()  # the end of its pipe tells of it
+                    worker.process.kill()  # The closed pipe then reports the failure.
             ready = connection.wait([worker.pipe for worker in self._workers], POLL_SECONDS)
             for index, worker in enumerate(self._workers):
                 if worker.pipe in ready:
@@ -185,18 +181,18 @@ class Soak:
             on_progress(self.progress())
 
     def terminate(self) -> None:
-        """All processes."""
+        """Kill all workers."""
         for worker in self._workers:
             worker.terminate()
 
     def progress(self) -> str:
-        """One line."""
-        result, real = self.total, time.monotonic() - self.started_at
-        probe_count = len(PROBES)
+        """Return a one-line summary of the soak so far."""
+        result, elapsed = self.total, time.monotonic() - self.started_at
+        reached = len(PROBES) - len(unreached_probes(PROBES, result))
         return (
-            f"{result.runs} runs, {result.simulated_seconds / 3600:.2f} simulated hours in {real / 60:.1f} minutes "
-            f"({result.simulated_seconds / max(real, 0.1):.1f} to 1), {sum(result.faults.values()):,} faults, "
-            f"{len(self.failures)} failures, {probe_count - len(unreached_probes(PROBES, result))} of {probe_count} points reached"
+            f"{result.runs} runs, {result.simulated_seconds / 3600:.2f} simulated hours in {elapsed / 60:.1f} minutes "
+            f"({result.simulated_seconds / max(elapsed, 0.1):.1f}x real time), {sum(result.faults.values()):,} faults, "
+            f"{len(self.failures)} failures, {reached} of {len(PROBES)} probes reached"
         )
 
     def _record_result(self, outcome: SoakResult) -> None:
@@ -209,14 +205,17 @@ class Soak:
 
 
 def format_summary(soak: Soak) -> Iterator[str]:
-    """What the end of a soak shows."""
+    """Yield the lines of the final report."""
     result = soak.total
     yield soak.progress()
-    yield f"the longest recovery, from the last fault to a write in every range: {result.max_recovery_seconds:.1f} simulated seconds"
+    yield (
+        "longest recovery, from the last fault to a write in every range: "
+        f"{result.max_recovery_seconds:.1f} simulated seconds"
+    )
     for title, counts, names in (
-        ("faults carried out", result.faults, sorted(name for faults in FAULT_WEIGHTS.values() for name in faults)),
-        ("in all runs", result.totals, [name for name in result.totals if name != "recovery"]),
-        ("reached", result.probe_hits, [probe.name for probe in PROBES]),
+        ("faults injected", result.faults, sorted(name for faults in FAULT_WEIGHTS.values() for name in faults)),
+        ("totals of all runs", result.totals, [name for name in result.totals if name != "recovery"]),
+        ("coverage probe hits", result.probe_hits, [probe.name for probe in PROBES]),
     ):
         yield f"\n{title}:"
         for name in names:
@@ -227,17 +226,23 @@ def format_summary(soak: Soak) -> Iterator[str]:
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
-@click.option("--minutes", default=10.0, type=StrictFloatRange(0.01), help="Real time.")
-@click.option("--seed", type=int, help="The first seed; drawn from the system's chance if none is given.")
+@click.option("--minutes", default=10.0, type=StrictFloatRange(0.01), help="Run for this many real minutes.")
+@click.option("--seed", type=int, help="Start at this seed, instead of a random one.")
 @click.option(
-    "--seconds", default=DEFAULT_SECONDS, type=StrictFloatRange(1), help="Simulated seconds of faults in a run."
+    "--seconds",
+    default=DEFAULT_SECONDS,
+    type=StrictFloatRange(1),
+    help="Inject faults for this many simulated seconds per run.",
 )
-@click.option("--processes", default=os.cpu_count() or 1, type=click.IntRange(1, 256), help="Runs at the same time.")
-@click.option("--stop/--go-on", "stop", default=False, help="At the first failure.")
+@click.option(
+    "--processes", default=os.cpu_count() or 1, type=click.IntRange(1, 256), help="Run this many seeds in parallel."
+)
+@click.option("--stop/--go-on", "stop", default=False, help="Stop at the first failure, or continue.")
 def main(minutes: float, seed: int | None, seconds: float, processes: int, stop: bool) -> None:
-    """Run fresh seeds of all workloads for a while, and tell what they reached.
+    """Run fresh seeds of all workloads, and report the failures and the coverage.
 
-    Exit code 1 if a promise was broken, or if something was not reached that must be in so many simulated hours.
+    The exit code is 1 if a guarantee was violated, or if a coverage probe was not reached within its budget of
+    simulated hours.
     """
     try:
         with measure_coverage(PROBES):
@@ -246,11 +251,11 @@ def main(minutes: float, seed: int | None, seconds: float, processes: int, stop:
         raise click.ClickException(str(error)) from None
     console = Console(stderr=True)
     seed = SystemRandom().randrange(SEED_LIMIT) if seed is None else seed
-    click.echo(f"seeds from {seed}; the same again: make soak SEED={seed}")
+    click.echo(f"starting at seed {seed}; to repeat this soak, run: make soak SEED={seed}")
     soak = Soak(seed, seconds, processes, click.echo)
     code = 0
     try:
-        with console.status("begins") as status:
+        with console.status("starting") as status:
             soak.run_until(soak.started_at + 60 * minutes, stop, status.update)
     except KeyboardInterrupt:
         code = 130

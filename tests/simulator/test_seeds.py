@@ -1,6 +1,6 @@
-"""Fixed seeds of the whole cluster under faults, and the kept ones; a failure names the one line to paste.
+"""Fixed seeds and regression seeds of the whole cluster under faults. A failure prints its replay command.
 
-More seeds than these: `make soak`, or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
+For more seeds, run `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
 import os
@@ -15,20 +15,20 @@ from argosy.testing.workloads import WORKLOADS
 from tests.simulator.regression_seeds import REGRESSION_RUNS
 from tests.simulator.runs import RunConfig
 
-SEEDS = 26  # of each workload: with those below, and the kept ones, two hundred
-SEEDS_OF = {"crowd": 15, "sql": 1}  # of those that take longer
+SEEDS = 26  # Seeds per workload. With the other runs in this file, the total is about 200.
+SEEDS_OF = {"crowd": 15, "sql": 1}  # fewer for the slow workloads
 SEEDS_PER_TEST = 5
 
 
-def run(one, record_totals):
-    simulation = one.create_simulation()
+def run(config, record_totals):
+    simulation = config.create_simulation()
     try:
         simulation.run()
     except Exception as error:
-        error.add_note(f"run it again: {one.command_line()} --trace")
+        error.add_note(f"to replay it, run: {config.command_line()} --trace")
         raise
     totals = simulation.totals()
-    assert totals["committed"] > 50, "a run in which nothing gets done shows nothing"
+    assert totals["committed"] > 50, "the run committed too little to test anything"
     record_totals(totals)
 
 
@@ -36,25 +36,25 @@ def run(one, record_totals):
     ("workload", "first"),
     [(each, first) for each in sorted(WORKLOADS) for first in range(0, SEEDS_OF.get(each, SEEDS), SEEDS_PER_TEST)],
 )
-def test_promises_hold_under_faults(workload, first, record_totals):
+def test_guarantees_hold_under_faults(workload, first, record_totals):
     for seed in range(first, min(first + SEEDS_PER_TEST, SEEDS_OF.get(workload, SEEDS))):
-        points = PROBES if seed == 0 else ()  # the soak counts so in each of its runs
-        with measure_coverage(points) as reached:
+        probes = PROBES if seed == 0 else ()  # Exercise the probes, which the soak enables in every run.
+        with measure_coverage(probes) as reached:
             run(RunConfig(seed, workload), record_totals)
-        assert reached or not points
+        assert reached or not probes
 
 
-def test_promises_hold_without_leases(record_totals):
+def test_guarantees_hold_without_leases(record_totals):
     with measure_coverage(PROBES) as reached:
         for seed, workload in enumerate(sorted(WORKLOADS)):
             run(RunConfig(seed, workload, leases=False), record_totals)
-    assert reached["raft: a leader hears no quorum"]
-    assert not reached["raft: a group goes to sleep (Z1)"]
+    assert reached["raft: leader fails check quorum"]
+    assert not reached["raft: group quiesces (Z1)"]
 
 
-@pytest.mark.parametrize("one", [each for each, _ in REGRESSION_RUNS], ids=RunConfig.command_line)
-def test_what_was_found_once_stays_mended(one, record_totals):
-    run(one, record_totals)
+@pytest.mark.parametrize("config", [each for each, _ in REGRESSION_RUNS], ids=RunConfig.command_line)
+def test_regression_seed_passes(config, record_totals):
+    run(config, record_totals)
 
 
 TRACES = """
@@ -68,15 +68,15 @@ for workload in sys.argv[1:]:
 
 
 def traces(hash_seed):
-    """What is said and done under each workload, by a process of its own."""
+    """Return the trace of each workload, from a child process with this PYTHONHASHSEED."""
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path)}
     command = [sys.executable, "-c", TRACES, *sorted(WORKLOADS)]
-    done = subprocess.run(command, env=environment, capture_output=True, check=True)
-    return done.stdout.split(b"END\n")[:-1]
+    process = subprocess.run(command, env=environment, capture_output=True, check=True)
+    return process.stdout.split(b"END\n")[:-1]
 
 
-def test_a_seed_has_one_history_whatever_the_hash_seed():
-    for workload, one, other in zip(sorted(WORKLOADS), traces("1"), traces("2"), strict=True):
-        assert one == other, f"the traces of {workload} differ"
-        assert b"committed=" in one
-        assert one.count(b" \xe2\x86\x92 ") > 500, "the trace holds what is said"
+def test_history_does_not_depend_on_the_hash_seed():
+    for workload, first, second in zip(sorted(WORKLOADS), traces("1"), traces("2"), strict=True):
+        assert first == second, f"the traces of {workload} differ"
+        assert b"committed=" in first
+        assert first.count(b" \xe2\x86\x92 ") > 500, "the trace contains the messages"

@@ -1,4 +1,4 @@
-"""Adds up what happened in all seeds, over all workers, and prints it at the end of the run."""
+"""A pytest plugin that sums the statistics of all simulator runs over all workers, and prints them at the end."""
 
 import pytest
 
@@ -20,9 +20,9 @@ SUMMARY_KEYS = (
 
 
 def _add_totals(config, totals):
-    known = config.stash.setdefault(TOTALS, {})
+    sums = config.stash.setdefault(TOTALS, {})
     for name, count in totals.items():
-        known[name] = known.get(name, 0) + count
+        sums[name] = sums.get(name, 0) + count
 
 
 @pytest.fixture
@@ -48,5 +48,5 @@ def pytest_terminal_summary(terminalreporter, config):
     totals = config.stash.get(TOTALS, {})
     if totals:
         seconds = totals["milliseconds"] // 1000
-        shown = ", ".join(f"{name} {totals.get(name, 0):,}" for name in SUMMARY_KEYS)
-        terminalreporter.write_line(f"simulated {seconds:,} s: {shown}")
+        summary = ", ".join(f"{name} {totals.get(name, 0):,}" for name in SUMMARY_KEYS)
+        terminalreporter.write_line(f"simulated {seconds:,} s: {summary}")

@@ -1,4 +1,4 @@
-"""The form for trio: tasks whose calls overlap, trio's own time under `run`, and one history for each seed."""
+"""Tests of the async simulated cluster: concurrent calls, simulated trio time under `run`, and determinism."""
 
 import os
 import signal
@@ -14,7 +14,7 @@ from argosy.node.base.coroutine import Sleep
 from argosy.testing import AsyncSimulatedCluster
 
 
-async def test_its_database_is_the_one_for_trio():
+async def test_cluster_provides_an_async_database():
     async with argosy.testing.cluster(nodes=3, seed=7) as c:
         assert isinstance(c, AsyncSimulatedCluster)
         assert isinstance(c.database, argosy.AsyncDatabase)
@@ -31,43 +31,43 @@ async def test_its_database_is_the_one_for_trio():
         assert [row async for row in c.database.scan()] == [(b"k", b"v")]
 
 
-async def test_time_stands_still_while_nobody_waits_for_it():
+async def test_time_does_not_advance_while_no_task_waits():
     async with argosy.testing.cluster(seed=1) as c:
-        moment = c.now
+        start = c.now
         await trio.testing.wait_all_tasks_blocked(0.01)
-        assert c.now == moment
+        assert c.now == start
         await c.run_for(2.0)
-        assert c.now == moment + 2.0
+        assert c.now == start + 2.0
 
 
 async def test_calls_of_several_tasks_overlap():
     async with argosy.testing.cluster(seed=1) as c:
         await c.database.put("k", "v")
-        alone = c.now
+        single_call = c.now
         await c.database.put("k", "v")
-        alone = c.now - alone
+        single_call = c.now - single_call
         before = c.now
         async with trio.open_nursery() as nursery:
             for number in range(10):
                 nursery.start_soon(c.database.put, b"%d" % number, b"v")
-        assert c.now - before < 5 * alone
+        assert c.now - before < 5 * single_call
 
 
-async def test_each_task_goes_on_when_its_own_time_has_come():
-    ended = []
+async def test_each_task_resumes_at_its_own_deadline():
+    finish_times = []
     async with argosy.testing.cluster(seed=1) as c, trio.open_nursery() as nursery:
         begin = c.now
 
-        async def waits(seconds):
+        async def wait_for(seconds):
             await c.run_for(seconds)
-            ended.append(round(c.now - begin, 6))
+            finish_times.append(round(c.now - begin, 6))
 
         for seconds in (3.0, 1.0, 2.0):
-            nursery.start_soon(waits, seconds)
-    assert ended == [1.0, 2.0, 3.0]
+            nursery.start_soon(wait_for, seconds)
+    assert finish_times == [1.0, 2.0, 3.0]
 
 
-async def test_a_cancelled_call_leaves_nobody_waiting():
+async def test_cancelled_call_stops_advancing_time():
     async with argosy.testing.cluster(seed=1) as c:
         await c.database.put("k", "1")
         async with trio.open_nursery() as nursery:
@@ -75,62 +75,62 @@ async def test_a_cancelled_call_leaves_nobody_waiting():
             nursery.start_soon(c.run_for, 1000.0)
             await c.run_for(0.0001)
             nursery.cancel_scope.cancel()
-        moment = c.now
+        start = c.now
         await trio.testing.wait_all_tasks_blocked(0.01)
-        assert c.now == moment
+        assert c.now == start
         await c.run_for(1.0)
         assert await c.database.get("k") in (b"1", b"2")
 
 
-async def test_what_the_block_raises_comes_out_as_it_is():
+async def test_exception_from_the_block_propagates_unwrapped():
     with pytest.raises(KeyError):
         async with argosy.testing.cluster(seed=1):
             raise KeyError
 
 
-async def test_what_breaks_in_the_world_ends_the_block():
-    def breaks():
+async def test_violation_in_the_simulation_ends_the_block():
+    def violate():
         raise argosy.testing.Violation("broken")
 
     with pytest.raises(argosy.testing.Violation, match="broken"):
         async with argosy.testing.cluster(seed=1) as c:
-            c._ready_cluster.world.call_later(0.1, breaks)
+            c._ready_cluster.world.call_later(0.1, violate)
             await c.run_for(1.0)
 
 
-async def test_a_call_without_an_end_is_a_broken_promise(monkeypatch):
+async def test_call_that_never_finishes_is_a_violation(monkeypatch):
     monkeypatch.setattr("argosy.testing.trio_cluster.CALL_SECONDS_MAX", 30.0)
 
-    def sleeps():
+    def sleep_forever():
         while True:
             yield Sleep(1.0)
 
-    with pytest.raises(argosy.testing.Violation, match="has not come to its end"):
+    with pytest.raises(argosy.testing.Violation, match="did not finish"):
         async with argosy.testing.cluster(seed=1) as c:
-            await c._driver.run(sleeps())
+            await c._driver.run(sleep_forever())
 
 
-async def test_a_task_that_outlives_the_block_is_told():
+async def test_task_that_outlives_the_block_gets_an_error():
     errors = []
 
-    async def outlives(c):
+    async def outlive_block(c):
         try:
             await c.run_for(1000.0)
         except RuntimeError as error:
             errors.append(str(error))
 
     async with trio.open_nursery() as nursery, argosy.testing.cluster(seed=1) as c:
-        nursery.start_soon(outlives, c)
+        nursery.start_soon(outlive_block, c)
         await c.run_for(1.0)
-    assert errors == ["the block of this simulated cluster has ended"]
-    with pytest.raises(RuntimeError, match="has ended"):
+    assert errors == ["this simulated cluster is closed: use it only inside its `with` block"]
+    with pytest.raises(RuntimeError, match="is closed"):
         await c.run_for(1.0)
-    with pytest.raises(RuntimeError, match="has ended"):
+    with pytest.raises(RuntimeError, match="is closed"):
         await c.database.get("k")
 
 
 @pytest.mark.parametrize("seconds", ["0", "-1"])
-async def test_a_time_to_run_for_is_above_0(seconds):
+async def test_run_for_requires_a_positive_duration(seconds):
     async with argosy.testing.cluster(seed=1) as c:
         with pytest.raises(ValueError, match="above 0"):
             await c.run_for(float(seconds))
@@ -139,7 +139,7 @@ async def test_a_time_to_run_for_is_above_0(seconds):
 # -- Ctrl-C --------------------------------------------------------------------------------------------------------
 
 
-async def test_an_interrupt_leaves_no_task_behind():
+async def test_interrupt_leaves_no_task_behind():
     tasks = trio.lowlevel.current_statistics().tasks_living
     with pytest.raises(KeyboardInterrupt):
         async with argosy.testing.cluster(seed=1):
@@ -147,8 +147,8 @@ async def test_an_interrupt_leaves_no_task_behind():
     assert trio.lowlevel.current_statistics().tasks_living == tasks
 
 
-def test_a_signal_ends_a_program_that_waits_for_the_cluster():
-    left = []
+def test_sigint_ends_a_program_that_waits_for_the_cluster():
+    clusters = []
 
     async def main():
         async with argosy.testing.cluster(seed=1) as c:
@@ -157,19 +157,19 @@ def test_a_signal_ends_a_program_that_waits_for_the_cluster():
             try:
                 await c.run_for(1000.0)
             finally:
-                left.append(c)
-                assert c.now < begin + 10.0, "the program goes on for as long as it would have waited"
+                clusters.append(c)
+                assert c.now < begin + 10.0, "the signal did not cut the wait short"
 
     with pytest.raises(KeyboardInterrupt):
         trio.run(main)
-    with pytest.raises(RuntimeError, match="has ended"):
-        left[0].crash(1)
+    with pytest.raises(RuntimeError, match="is closed"):
+        clusters[0].crash(1)
 
 
-# -- trio's own time -----------------------------------------------------------------------------------------------
+# -- simulated trio time ---------------------------------------------------------------------------------------------
 
 
-def test_under_run_sleeping_and_time_outs_are_simulated():
+def test_run_simulates_sleeps_and_timeouts():
     async def main(c):
         assert trio.current_time() == c.now
         begin = c.now
@@ -188,7 +188,7 @@ def test_under_run_sleeping_and_time_outs_are_simulated():
     assert argosy.testing.run(main, nodes=3, seed=7) == b"v"
 
 
-def test_under_run_the_world_goes_on_while_tasks_sleep():
+def test_run_advances_the_cluster_while_tasks_sleep():
     async def main(c):
         old = c.leader("k")
         c.crash(old)
@@ -198,7 +198,7 @@ def test_under_run_the_world_goes_on_while_tasks_sleep():
     assert argosy.testing.run(main)
 
 
-def test_under_run_a_program_may_wait_for_the_real_world_and_then_sleep():
+def test_run_allows_a_sleep_after_waiting_for_a_thread():
     async def main(c):
         begin = c.now
         await trio.to_thread.run_sync(os.getpid)
@@ -208,7 +208,7 @@ def test_under_run_a_program_may_wait_for_the_real_world_and_then_sleep():
     assert argosy.testing.run(main) == pytest.approx(1.0)
 
 
-def test_what_main_raises_comes_out_of_run():
+def test_exception_from_main_propagates_out_of_run():
     async def main(c):
         raise KeyError
 
@@ -216,18 +216,18 @@ def test_what_main_raises_comes_out_of_run():
         argosy.testing.run(main)
 
 
-async def test_trio_draws_its_lots_by_itself_again_afterwards(monkeypatch):
-    lots = trio._core._run
-    monkeypatch.setattr(lots, "_ALLOW_DETERMINISTIC_SCHEDULING", False)  # Hypothesis has set it
-    before = lots._r.getstate(), lots._ALLOW_DETERMINISTIC_SCHEDULING
+async def test_trio_scheduler_randomness_is_restored_afterwards(monkeypatch):
+    trio_run = trio._core._run
+    monkeypatch.setattr(trio_run, "_ALLOW_DETERMINISTIC_SCHEDULING", False)  # Hypothesis has set it
+    before = trio_run._r.getstate(), trio_run._ALLOW_DETERMINISTIC_SCHEDULING
     async with argosy.testing.cluster(seed=1) as c:
         await c.run_for(1.0)
-        assert lots._ALLOW_DETERMINISTIC_SCHEDULING
-        assert lots._r.getstate() != before[0]
-    assert (lots._r.getstate(), lots._ALLOW_DETERMINISTIC_SCHEDULING) == before
+        assert trio_run._ALLOW_DETERMINISTIC_SCHEDULING
+        assert trio_run._r.getstate() != before[0]
+    assert (trio_run._r.getstate(), trio_run._ALLOW_DETERMINISTIC_SCHEDULING) == before
 
 
-# -- one history ---------------------------------------------------------------------------------------------------
+# -- determinism -----------------------------------------------------------------------------------------------------
 
 PROGRAM = """
 import sys
@@ -289,22 +289,22 @@ trio.run(main)
 def history(seed, hash_seed, wait, limit, main):
     program = PROGRAM.replace("WAIT", wait).replace("LIMIT", limit).replace("MAIN", main)
     environment = {**os.environ, "PYTHONHASHSEED": str(hash_seed)}
-    done = subprocess.run(
+    process = subprocess.run(
         [sys.executable, "-c", program, str(seed)], env=environment, check=True, capture_output=True, timeout=900
     )
-    return done.stdout
+    return process.stdout
 
 
 @pytest.mark.parametrize(
-    "form",
+    "variant",
     [
         ("await trio.sleep(0.01 * number)", "0.5 + number", RUN),
-        ("await c.run_for(0.01 * number + 0.01)", "float('inf')", BLOCK),  # there trio's time is the machine's
+        ("await c.run_for(0.01 * number + 0.01)", "float('inf')", BLOCK),  # Here trio uses the real clock.
     ],
     ids=["run", "cluster"],
 )
-def test_a_seed_has_one_history_in_every_process(form):
-    first = history(5, 1, *form)
+def test_seed_gives_the_same_history_in_every_process(variant):
+    first = history(5, 1, *variant)
     assert len(first.splitlines()) > 40
-    assert history(5, 2, *form) == first
-    assert history(6, 1, *form) != first
+    assert history(5, 2, *variant) == first
+    assert history(6, 1, *variant) != first

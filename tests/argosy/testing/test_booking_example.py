@@ -1,7 +1,7 @@
-"""An example to paste: a program that sells seats, and a test that has its cluster fail while it sells.
+"""An example to copy: a program that sells seats, and a test that injects faults into its cluster during the sale.
 
-`book` is right. `book_carelessly` reads outside of the transaction that writes, and now and then a seat is sold
-twice; the first seed that shows it shows it every time.
+`book` is correct. `book_carelessly` reads outside the transaction that writes, so it sometimes sells a seat twice. A
+seed that exposes the bug reproduces it every time.
 """
 
 from collections.abc import Awaitable, Callable
@@ -21,7 +21,7 @@ Book = Callable[[Any, str, str], Awaitable[bool]]
 
 @argosy.transactional
 async def book(tx: argosy.AsyncTransaction, seat: str, buyer: str) -> bool:
-    """Whether the buyer has the seat now; not if somebody else had it before."""
+    """Book the seat for the buyer. Returns False if it is already taken."""
     if await tx.get(seat) is not None:
         return False
     tx.put(seat, buyer)
@@ -29,7 +29,7 @@ async def book(tx: argosy.AsyncTransaction, seat: str, buyer: str) -> bool:
 
 
 async def book_carelessly(db: argosy.AsyncDatabase, seat: str, buyer: str) -> bool:
-    """The same, but what was read may be out of date when the seat is written."""
+    """Book the seat without a transaction, so that the read may be stale by the time of the write."""
     if await db.get(seat) is not None:
         return False
     await db.put(seat, buyer)
@@ -37,36 +37,36 @@ async def book_carelessly(db: argosy.AsyncDatabase, seat: str, buyer: str) -> bo
 
 
 async def sale(c: argosy.testing.AsyncSimulatedCluster, book: Book) -> list[str]:
-    """Sell all seats while nodes fail. Returns the seats that more people were told to have than their owner."""
-    told: dict[str, set[str]] = {seat: set() for seat in SEATS}
+    """Sell all seats while nodes fail. Returns the seats that were confirmed to a buyer who does not own them."""
+    confirmed: dict[str, set[str]] = {seat: set() for seat in SEATS}
 
-    async def buys(buyer: str) -> None:
+    async def buy(buyer: str) -> None:
         for seat in SEATS:
             await c.run_for(0.5)
             try:
                 if await book(c.database, seat, buyer):
-                    told[seat].add(buyer)
+                    confirmed[seat].add(buyer)
             except (argosy.OutcomeUnknown, argosy.Unavailable):
-                pass  # nobody was told anything
+                pass  # The buyer gets no confirmation.
 
-    async def fails() -> None:
-        chance = Random(c.seed)
+    async def inject_faults() -> None:
+        rng = Random(c.seed)
         for _ in range(3):
-            node = chance.choice(c.nodes)
+            node = rng.choice(c.nodes)
             c.partition({node}, set(c.nodes) - {node})
-            await c.run_for(chance.uniform(0.2, 2.0))
+            await c.run_for(rng.uniform(0.2, 2.0))
             c.heal()
             c.crash(node, silent=True)
-            await c.run_for(chance.uniform(0.2, 2.0))
+            await c.run_for(rng.uniform(0.2, 2.0))
             c.restart(node)
 
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(fails)
+        nursery.start_soon(inject_faults)
         for buyer in BUYERS:
-            nursery.start_soon(buys, buyer)
+            nursery.start_soon(buy, buyer)
     owners = {seat: (await c.database.get(seat) or b"").decode() for seat in SEATS}
-    assert any(owners.values()), "nothing was sold at all"
-    return [seat for seat in SEATS if not told[seat] <= {owners[seat]}]
+    assert any(owners.values()), "no seat was sold"
+    return [seat for seat in SEATS if not confirmed[seat] <= {owners[seat]}]
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -74,7 +74,7 @@ def test_no_seat_is_sold_twice(seed: int) -> None:
     assert argosy.testing.run(lambda c: sale(c, book), seed=seed) == []
 
 
-def test_a_careless_program_is_found_out_and_its_seed_replays_it() -> None:
+def test_careless_booking_is_caught_and_its_seed_replays_it() -> None:
     def sold_twice(seed: int) -> list[str]:
         return argosy.testing.run(lambda c: sale(c, book_carelessly), seed=seed)
 

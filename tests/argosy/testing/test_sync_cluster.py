@@ -1,4 +1,4 @@
-"""The plain form of a simulated cluster: each command shows in what a program sees; errors; the checks at the end."""
+"""Tests of the sync simulated cluster: the effect of each fault command, usage errors, and the final checks."""
 
 import importlib
 from contextlib import suppress
@@ -22,7 +22,7 @@ def others(c, *nodes):
     return set(c.nodes) - set(nodes)
 
 
-def test_its_database_is_the_plain_one_and_time_passes_only_within_calls(c):
+def test_database_is_sync_and_time_advances_only_during_calls(c):
     db, before = c.database, c.now
     assert isinstance(db, argosy.Database)
     assert c.now == before
@@ -31,13 +31,13 @@ def test_its_database_is_the_plain_one_and_time_passes_only_within_calls(c):
     with db.transaction() as tx:
         tx["other"] = tx["fruit"]
     assert list(db.scan()) == [(b"fruit", b"apple"), (b"other", b"apple")]
-    moment = c.now
+    start = c.now
     c.run_for(5.0)
-    assert c.now == moment + 5.0
+    assert c.now == start + 5.0
 
 
 @pytest.mark.parametrize("before", [True, False])
-def test_a_transaction_is_tried_again_after_a_long_rest_and_if_it_takes_long(c, before):
+def test_transaction_is_retried_after_a_long_idle_period_or_attempt(c, before):
     db, tries = c.database, []
     db["n"] = "1"
 
@@ -56,7 +56,7 @@ def test_a_transaction_is_tried_again_after_a_long_rest_and_if_it_takes_long(c, 
     assert (tries, db["n"]) == ([1, 10], b"11")
 
 
-def test_it_begins_with_every_node_in_use(c):
+def test_cluster_starts_with_replicas_on_every_node(c):
     assert c.nodes == c.running == (1, 2, 3)
     for first, second in ((1, 2), (2, 3), (3, 1)):
         c.crash(first)
@@ -69,7 +69,7 @@ def test_it_begins_with_every_node_in_use(c):
         c.run_for(3.0)
 
 
-def test_it_waits_until_its_ranges_are_spread_however_long_that_takes(monkeypatch):
+def test_startup_waits_until_ranges_are_fully_replicated(monkeypatch):
     monkeypatch.setattr("argosy.testing.controls.COOLDOWN_SECONDS", 0.0)
     with argosy.testing.cluster(nodes=5, seed=7) as c:
         status = c._ready_cluster.run(c._ready_cluster.core.router.call_pd(GetClusterStatus(), 5.0))
@@ -77,14 +77,14 @@ def test_it_waits_until_its_ranges_are_spread_however_long_that_takes(monkeypatc
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 5])
-def test_other_numbers_of_nodes(nodes):
+def test_clusters_of_other_sizes_work(nodes):
     with argosy.testing.cluster(nodes, seed=3) as c:
         c.database["k"] = "v"
         assert len(c.nodes) == nodes
         assert c.leader("k") in c.nodes
 
 
-def test_a_leader_that_is_cut_off_has_a_successor_and_follows_it_when_healed(c):
+def test_partitioned_leader_is_replaced_and_rejoins_after_healing(c):
     c.database["k"] = "1"
     old = c.leader("k")
     c.partition({old, "client"}, others(c, old))
@@ -98,21 +98,21 @@ def test_a_leader_that_is_cut_off_has_a_successor_and_follows_it_when_healed(c):
     assert c.database["k"] == b"3"
 
 
-def test_what_belongs_to_no_group_is_cut_off_from_nobody(c):
+def test_node_in_no_partition_group_stays_reachable(c):
     c.partition({1}, {2})
     c.run_for(3.0)
     c.database["k"] = "v"
     assert c.leader("k") is not None
 
 
-def test_every_group_is_cut_off_from_every_other(c):
+def test_partition_separates_every_pair_of_groups(c):
     c.partition({1}, {2}, {3})
     c.run_for(5.0)
     with pytest.raises((argosy.Unavailable, argosy.OutcomeUnknown)):
         c.database["k"] = "v"
 
 
-def test_a_partition_one_way_lets_the_other_way_pass(c):
+def test_one_way_partition_blocks_only_one_direction(c):
     c.database["k"] = "1"
     c.partition({"client"}, c.nodes, one_way=True)
     with pytest.raises(argosy.OutcomeUnknown):
@@ -121,13 +121,13 @@ def test_a_partition_one_way_lets_the_other_way_pass(c):
     assert c.database["k"] == b"1"
     c.partition(c.nodes, {"client"}, one_way=True)
     with pytest.raises(argosy.OutcomeUnknown):
-        c.database["k"] = "the answer is lost"
+        c.database["k"] = "the response is lost"
     c.heal()
-    assert c.database["k"] == b"the answer is lost"
+    assert c.database["k"] == b"the response is lost"
 
 
 @pytest.mark.parametrize("silent", [False, True])
-def test_a_node_crashes_and_comes_back_with_what_it_had(c, silent):
+def test_crashed_nodes_restart_with_their_data(c, silent):
     c.database["k"] = "v"
     for node in c.nodes:
         c.crash(node, silent=silent)
@@ -142,19 +142,19 @@ def test_a_node_crashes_and_comes_back_with_what_it_had(c, silent):
 
 
 @pytest.mark.parametrize("silent", [False, True])
-def test_a_silent_crash_is_noticed_later_than_a_kill(c, silent):
+def test_silent_crash_is_noticed_later_than_a_kill(c, silent):
     c.database["k"] = "1"
     node = c.leader("k")
     c.crash(node, silent=silent)
     c.run_for(0.4)
     peers = [each.store for each in c._ready_cluster.cluster.nodes if each.up]
-    assert [node in host.outbox.connection_by_node for host in peers] == [silent, silent]
+    assert [node in store.outbox.connection_by_node for store in peers] == [silent, silent]
     before = c.now
     c.database["k"] = "2"
     assert c.now - before < 2.0
 
 
-def test_a_paused_leader_is_replaced_and_goes_on_afterwards(c):
+def test_paused_leader_is_replaced_and_resumes_afterwards(c):
     c.database["k"] = "v"
     old = c.leader("k")
     c.pause(old, 4.0)
@@ -165,19 +165,19 @@ def test_a_paused_leader_is_replaced_and_goes_on_afterwards(c):
     assert c.database["k"] == b"v"
 
 
-def test_a_clock_goes_on_at_its_new_rate(c):
-    clock = c._ready_cluster.cluster.nodes[2]
-    begin = clock.clock
+def test_drift_changes_the_clock_rate_without_a_jump(c):
+    node = c._ready_cluster.cluster.nodes[2]
+    begin = node.clock
     c.drift(3, 1.0003)
-    assert clock.clock == pytest.approx(begin, abs=1e-6)
+    assert node.clock == pytest.approx(begin, abs=1e-6)
     c.run_for(10.0)
-    assert clock.clock == pytest.approx(begin + 10.003, abs=1e-6)
+    assert node.clock == pytest.approx(begin + 10.003, abs=1e-6)
     c.heal()
     c.run_for(10.0)
-    assert clock.clock == pytest.approx(begin + 20.006, abs=1e-6)
+    assert node.clock == pytest.approx(begin + 20.006, abs=1e-6)
 
 
-def test_full_disks_take_no_writes_until_they_have_room(c):
+def test_full_disks_reject_writes_until_healed(c):
     c.database["k"] = "1"
     for node in c.nodes:
         c.full_disk(node)
@@ -189,11 +189,11 @@ def test_full_disks_take_no_writes_until_they_have_room(c):
 
 
 def ranges(c):
-    found = c._ready_cluster.run(c._ready_cluster.core.router.call_pd(ListRanges(USER_SPACE, 10), 5.0))
-    return [each.descriptor.start for each in found.ranges[1:]]
+    response = c._ready_cluster.run(c._ready_cluster.core.router.call_pd(ListRanges(USER_SPACE, 10), 5.0))
+    return [each.descriptor.start for each in response.ranges[1:]]
 
 
-def test_a_range_is_split_at_a_key_and_each_side_has_a_leader(c):
+def test_split_gives_two_ranges_with_leaders(c):
     c.database["a"], c.database["z"] = "1", "2"
     c.split("m")
     c.split("m")
@@ -202,48 +202,54 @@ def test_a_range_is_split_at_a_key_and_each_side_has_a_leader(c):
     assert None not in (c.leader("a"), c.leader("z"))
 
 
-def test_a_split_that_nobody_can_do_is_unavailable(c):
+def test_split_without_running_nodes_raises_unavailable(c):
     for node in c.nodes:
         c.crash(node)
-    with pytest.raises(argosy.Unavailable, match=r"no split at b'm' within 30 .* is a majority running"):
+    with pytest.raises(
+        argosy.Unavailable, match=r"could not split at b'm' within 30 .* check that a majority of nodes is running"
+    ):
         c.split("m")
 
 
-MISTAKES = {
+USAGE_ERRORS = {
     "unknown node": (lambda c: c.crash(4), ValueError, "there is no node 4: the nodes are 1, 2, 3"),
-    "crash of a crashed node": (lambda c: (c.crash(1), c.crash(1)), RuntimeError, "node 1 has crashed and not been"),
-    "pause of a crashed node": (lambda c: (c.crash(1), c.pause(1, 1)), RuntimeError, "node 1 has crashed and not"),
-    "restart of a running node": (lambda c: c.restart(2), RuntimeError, "node 2 runs: only a node that has crashed"),
-    "groups that overlap": (lambda c: c.partition({1, 2}, {2, 3}), ValueError, "overlap: n1, n2, n2, n3"),
-    "one group": (lambda c: c.partition({1}), ValueError, "two groups or more"),
-    "an empty group": (lambda c: c.partition({1}, ()), ValueError, "somebody in each"),
-    "a stranger in a group": (lambda c: c.partition({1}, {"clint"}), ValueError, "there is no node 'clint'"),
-    "no pause": (lambda c: c.pause(1, 0), ValueError, "a pause is a number above 0, not 0"),
-    "no rate": (lambda c: c.drift(1, -1.0), ValueError, "a clock's rate is a number above 0, not -1.0"),
-    "no end": (lambda c: c.run_for(float("inf")), ValueError, "a time to run for is a number above 0, not inf"),
-    "no bytes": (lambda c: c.leader(7), argosy.BadInput, "not int"),
+    "crash of a crashed node": (lambda c: (c.crash(1), c.crash(1)), RuntimeError, "node 1 is down: restart it first"),
+    "pause of a crashed node": (lambda c: (c.crash(1), c.pause(1, 1)), RuntimeError, "node 1 is down: restart it"),
+    "restart of a running node": (lambda c: c.restart(2), RuntimeError, "node 2 is running: only a crashed node"),
+    "overlapping groups": (lambda c: c.partition({1, 2}, {2, 3}), ValueError, "overlap: n1, n2, n2, n3"),
+    "one group": (lambda c: c.partition({1}), ValueError, "at least two groups"),
+    "empty group": (lambda c: c.partition({1}, ()), ValueError, "none may be empty"),
+    "unknown group member": (lambda c: c.partition({1}, {"clint"}), ValueError, "there is no node 'clint'"),
+    "zero pause": (lambda c: c.pause(1, 0), ValueError, "a pause must be a finite number above 0, not 0"),
+    "negative rate": (lambda c: c.drift(1, -1.0), ValueError, "a clock rate must be a finite number above 0, not -1.0"),
+    "infinite duration": (
+        lambda c: c.run_for(float("inf")),
+        ValueError,
+        "the duration of run_for must be a finite number above 0, not inf",
+    ),
+    "key of a wrong type": (lambda c: c.leader(7), argosy.BadInput, "not int"),
 }
 
 
-@pytest.mark.parametrize("name", MISTAKES)
-def test_a_mistake_is_named(c, name):
-    act, error, text = MISTAKES[name]
-    with pytest.raises(error, match=text):
-        act(c)
+@pytest.mark.parametrize("name", USAGE_ERRORS)
+def test_usage_error_has_a_specific_message(c, name):
+    action, error, message = USAGE_ERRORS[name]
+    with pytest.raises(error, match=message):
+        action(c)
 
 
 @pytest.mark.parametrize("nodes", [0, -1, 21, "3"])
-def test_a_cluster_has_some_nodes(nodes):
-    with pytest.raises(ValueError, match="1 to 20 nodes, not"), argosy.testing.cluster(nodes):
+def test_invalid_node_count_is_rejected(nodes):
+    with pytest.raises(ValueError, match="nodes must be an integer from 1 to 20, not"), argosy.testing.cluster(nodes):
         pass
 
 
-def test_a_seed_is_a_number():
-    with pytest.raises(TypeError, match="a seed is a whole number, not 'x'"), argosy.testing.cluster(seed="x"):
+def test_seed_must_be_an_integer():
+    with pytest.raises(TypeError, match="seed must be an integer, not 'x'"), argosy.testing.cluster(seed="x"):
         pass
 
 
-AFTERWARDS = {
+CALLS_AFTER_CLOSE = {
     "get": lambda c: c.database["k"],
     "run_for": lambda c: c.run_for(1.0),
     "split": lambda c: c.split("k"),
@@ -254,94 +260,94 @@ AFTERWARDS = {
 }
 
 
-@pytest.mark.parametrize("name", AFTERWARDS)
-def test_nothing_can_be_done_after_the_block(name):
+@pytest.mark.parametrize("name", CALLS_AFTER_CLOSE)
+def test_cluster_cannot_be_used_after_its_block(name):
     with argosy.testing.cluster(seed=1) as c:
         pass
-    with pytest.raises(RuntimeError, match="the block of this simulated cluster has ended"):
-        AFTERWARDS[name](c)
+    with pytest.raises(RuntimeError, match="this simulated cluster is closed"):
+        CALLS_AFTER_CLOSE[name](c)
 
 
-def test_the_name_stays_a_function_although_a_module_has_it_too():
+def test_cluster_function_is_not_shadowed_by_a_module():
     importlib.import_module("argosy.testing.sim.cluster")
     assert callable(argosy.testing.cluster)
 
 
-def test_a_cluster_is_entered_once():
-    opening = argosy.testing.cluster(seed=1)
-    with opening:
+def test_cluster_can_be_entered_only_once():
+    context = argosy.testing.cluster(seed=1)
+    with context:
         pass
-    with pytest.raises(RuntimeError, match="entered before"), opening:
+    with pytest.raises(RuntimeError, match="entered only once"), context:
         pass
 
 
-def spoil(c):
-    """A row that only one replica has."""
+def diverge_replica(c):
+    """Write a row to only one replica."""
     c._ready_cluster.cluster.nodes[0].state_store.put(USER_SPACE + b"k", b"wrong", b"wrong")
 
 
-def test_a_broken_promise_is_raised_at_the_end():
+def test_violation_is_raised_at_the_end_of_the_block():
     with pytest.raises(argosy.testing.Violation), argosy.testing.cluster(seed=1) as c:
         c.database["k"] = "v"
-        spoil(c)
+        diverge_replica(c)
 
 
-def test_what_the_program_raises_comes_first():
+def test_exception_from_the_block_takes_precedence_over_a_violation():
     with pytest.raises(KeyError), argosy.testing.cluster(seed=1) as c:
-        spoil(c)
+        diverge_replica(c)
         c.database["k"]
 
 
-def test_a_broken_promise_that_was_swallowed_is_raised_again():
-    def breaks():
+def test_swallowed_violation_is_raised_again():
+    def violate():
         raise argosy.testing.Violation("broken")
 
     with pytest.raises(argosy.testing.Violation, match="broken"), argosy.testing.cluster(seed=1) as c:
-        c._ready_cluster.world.call_later(0.1, breaks)
+        c._ready_cluster.world.call_later(0.1, violate)
         with suppress(Exception):
             c.run_for(1.0)
-        with pytest.raises(RuntimeError, match="has come to its end: Violation"):
+        with pytest.raises(RuntimeError, match="stopped after an earlier error: Violation"):
             c.run_for(1.0)
 
 
-def test_a_call_without_an_end_is_a_broken_promise(c, monkeypatch):
+def test_call_that_never_finishes_is_a_violation(c, monkeypatch):
     monkeypatch.setattr("argosy.testing.controls.CALL_SECONDS_MAX", 30.0)
 
-    def sleeps():
+    def sleep_forever():
         while True:
             yield Sleep(1.0)
 
-    with pytest.raises(argosy.testing.Violation, match="has not come to its end within 30 simulated seconds"):
-        c._ready_cluster.run(sleeps())
+    with pytest.raises(argosy.testing.Violation, match="did not finish within 30 simulated seconds"):
+        c._ready_cluster.run(sleep_forever())
 
 
-def test_an_interrupt_in_the_middle_of_a_call_ends_the_cluster():
+def test_interrupt_during_a_call_closes_the_cluster():
     def interrupted():
         yield Sleep(1.0)
         raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt), argosy.testing.cluster(seed=1) as c:
         c._ready_cluster.run(interrupted())
-    with pytest.raises(RuntimeError, match="has ended"):
+    with pytest.raises(RuntimeError, match="is closed"):
         c.database["k"]
 
 
-def test_calls_within_calls_are_refused(c):
-    def calls():
+def test_nested_calls_are_rejected(c):
+    def nested_call():
         yield Sleep(1.0)
         c.database["other"] = "v"
 
-    with pytest.raises(RuntimeError, match="for one thread"):
-        c._ready_cluster.run(calls())
+    with pytest.raises(RuntimeError, match="is single-threaded"):
+        c._ready_cluster.run(nested_call())
 
 
-def test_a_lost_disk_is_a_lost_node_and_another_one_joins():
+def test_node_that_loses_its_disk_is_replaced():
     with argosy.testing.cluster(nodes=3, seed=5) as c:
         c.database[b"k"] = b"v"
         c.lose_disk(1)
-        with pytest.raises(RuntimeError, match="has lost its disk: another one joins"):
+        with pytest.raises(RuntimeError, match="has lost its disk and cannot restart: a new node joins"):
             c.restart(1)
         c.run_for(30)
         assert c.running == (2, 3, 4)
         c.crash(2)
-        assert c.database[b"k"] == b"v", "it has been made again on the new node"
+        assert c.database[b"k"] == b"v", "the range has been re-replicated to the new node"

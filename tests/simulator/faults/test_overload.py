@@ -1,5 +1,4 @@
-"""A node that gets little of its processor, or of its disk: what it has too much to do for must not be the reason of
-still more."""
+"""Tests that a node that is short of CPU or disk bandwidth recovers, instead of creating more work for itself."""
 
 from argosy.node.base.config import FOLLOWER_LOAD_MAX
 from argosy.node.base.coroutine import Coro
@@ -7,46 +6,52 @@ from argosy.testing.controls import split_at
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 
 RANGES = 100
-MESSAGE_SECONDS = 0.002  # some forty times as much as on a node of its own
+MESSAGE_SECONDS = 0.002  # about 40 times the cost on a dedicated machine
 
 
-def _split(formed: ClusterHarness) -> Coro[None]:
+def _split(harness: ClusterHarness) -> Coro[None]:
     for number in range(1, RANGES):
-        yield from split_at(formed.admin_client.client.router, b"%06d" % number)
+        yield from split_at(harness.admin_client.client.router, b"%06d" % number)
 
 
-def _at_rest(formed: ClusterHarness) -> bool:
-    """Every group has a leader and three replicas, and sleeps."""
-    held = [group for node in formed.cluster.nodes for group in node.store.replicas.by_group.values()]
-    leaders = sum(group.leader_term > 0 for group in held)
-    return leaders > RANGES and len(held) == 3 * leaders and all(group.raft.quiesced for group in held)
+def _all_quiesced(harness: ClusterHarness) -> bool:
+    """Return whether every group has a leader and three replicas, and is quiesced."""
+    replicas = [replica for node in harness.cluster.nodes for replica in node.store.replicas.by_group.values()]
+    leaders = sum(replica.leader_term > 0 for replica in replicas)
+    return leaders > RANGES and len(replicas) == 3 * leaders and all(replica.raft.quiesced for replica in replicas)
 
 
-def test_elections_of_many_groups_on_busy_nodes_come_to_an_end() -> None:
-    """Promises end while a node stands still, and all that it led is to be elected anew. If that were begun at once, a
-    step would last for longer than the next promises, and the elections would go on for ever."""
-    formed = ClusterHarness()
-    formed.execute(_split(formed), 600.0)
-    assert formed.world.run(60.0, lambda: _at_rest(formed))
-    for node in formed.cluster.nodes:
+def test_mass_elections_on_busy_nodes_converge() -> None:
+    """Support expires while a node is paused, so all groups that it led need an election.
+
+    If those elections all started at once, one step would outlast the next period of support, and they would never end.
+    """
+    harness = ClusterHarness()
+    harness.execute(_split(harness), 600.0)
+    assert harness.world.run(60.0, lambda: _all_quiesced(harness))
+    for node in harness.cluster.nodes:
         node.stepper.seconds_per_message = MESSAGE_SECONDS
-    formed.cluster.nodes[1].pause(1.5)
-    formed.world.run(2.0)
-    assert not _at_rest(formed), "what it led has been given up"
-    assert formed.world.run(20.0, lambda: _at_rest(formed))
-    formed.put(b"later", b"row")
+    harness.cluster.nodes[1].pause(1.5)
+    harness.world.run(2.0)
+    assert not _all_quiesced(harness), "the paused node has lost its leaderships"
+    assert harness.world.run(20.0, lambda: _all_quiesced(harness))
+    harness.put(b"later", b"row")
 
 
-def test_a_follower_with_a_slow_disk_holds_so_much_in_memory_and_no_more() -> None:
-    """Its leader has a fast one, and goes on taking writes."""
-    formed = ClusterHarness()
-    leader = formed.leader()
-    slow = next(node for node in formed.cluster.nodes if node is not leader)
-    usual, slow.state_store._latency, slow.state_store._rows_max = slow.state_store._latency, lambda: 5.0, 20
+def test_follower_with_a_slow_disk_bounds_its_memory() -> None:
+    """The leader has a fast disk, and keeps accepting writes."""
+    harness = ClusterHarness()
+    leader = harness.leader()
+    slow = next(node for node in harness.cluster.nodes if node is not leader)
+    normal_latency, slow.state_store._latency, slow.state_store._rows_max = slow.state_store._latency, lambda: 5.0, 20
     for number in range(200):
-        formed.put(b"key%d" % number, b"row")
-        assert slow.state_store.load() <= 1.5 * FOLLOWER_LOAD_MAX, "it is asked before each frame, which brings some"
-    slow.state_store._latency = usual
+        harness.put(b"key%d" % number, b"row")
+        assert slow.state_store.load() <= 1.5 * FOLLOWER_LOAD_MAX, (
+            "the limit is checked per frame, so one frame may exceed it"
+        )
+    slow.state_store._latency = normal_latency
     last = leader.store.replicas.by_group[RANGE_ID].raft.last_entry_id.index
-    assert formed.world.run(60.0, lambda: slow.store.replicas.by_group[RANGE_ID].raft.applied >= last), "it catches up"
-    formed.cluster.compare_replicas()
+    assert harness.world.run(60.0, lambda: slow.store.replicas.by_group[RANGE_ID].raft.applied >= last), (
+        "the follower catches up"
+    )
+    harness.cluster.compare_replicas()

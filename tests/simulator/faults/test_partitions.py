@@ -18,33 +18,36 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from tests.simulator.cluster_harness import ClusterHarness
 
 OUTAGE_SECONDS_MAX = 2.5
-PREFIXES = (b"a", b"m", b"t")  # of the ranges that nodes 1, 2 and 3 lead
-Ways = list[tuple[str, str]]
+PREFIXES = (b"a", b"m", b"t")  # keys in the ranges that nodes 1, 2 and 3 lead
+Paths = list[tuple[str, str]]
 
 
-def both(one: str, *others: str) -> Ways:
-    return [way for other in others for way in ((one, other), (other, one))]
+def both_directions(one: str, *others: str) -> Paths:
+    return [path for other in others for path in ((one, other), (other, one))]
 
 
-CUTS: dict[str, Ways] = {
-    "1 and 2": both("n1", "n2"),
-    "2 and 3": both("n2", "n3"),
+CUTS: dict[str, Paths] = {
+    "1 and 2": both_directions("n1", "n2"),
+    "2 and 3": both_directions("n2", "n3"),
     "1 to 2": [("n1", "n2")],
     "2 to 1": [("n2", "n1")],
-    "1 from its peers": both("n1", "n2", "n3"),
-    "2 from its peers": both("n2", "n1", "n3"),
-    "1 from all": both("n1", "n2", "n3", "client"),
-    "2 from all": both("n2", "n1", "n3", "client"),
+    "1 from its peers": both_directions("n1", "n2", "n3"),
+    "2 from its peers": both_directions("n2", "n1", "n3"),
+    "1 from all": both_directions("n1", "n2", "n3", "client"),
+    "2 from all": both_directions("n2", "n1", "n3", "client"),
     "2 cannot send": [("n2", "n1"), ("n2", "n3")],
     "2 cannot receive": [("n1", "n2"), ("n3", "n2")],
-    "the client and 1": both("client", "n1"),
+    "the client and 1": both_directions("client", "n1"),
     "the client to 2": [("client", "n2")],
     "2 to the client": [("n2", "client")],
 }
 
 
-class Probed(ClusterHarness):
-    """Three nodes that each lead one range; node 1 also leads the placement driver. Blocked links never close alone."""
+class ProbedCluster(ClusterHarness):
+    """Three nodes that each lead one range. Node 1 also leads the placement driver.
+
+    The simulated network does not close a blocked connection within the length of a test.
+    """
 
     def __init__(self, seed: int = 1, reports_loss: bool = True) -> None:
         super().__init__(seed)
@@ -68,7 +71,7 @@ class Probed(ClusterHarness):
             yield Sleep(1.0 if type(reply) is Done else 0.5)
 
     def probe(self, transactions: bool = True) -> None:
-        """Start a caller for each range's writes, its reads, and each pair's transactions."""
+        """Start client loops that write and read each range, and that run transactions on each pair of ranges."""
         database = self.client.database
         for prefix in PREFIXES:
             self._repeat(f"put {prefix}", partial(database.put, prefix, b"value"))
@@ -91,8 +94,8 @@ class Probed(ClusterHarness):
 
         self.client.spawn(loop())
 
-    def cut(self, ways: Ways, seconds: float) -> None:
-        number = self.network.block(ways)
+    def cut(self, paths: Paths, seconds: float) -> None:
+        number = self.network.block(paths)
         self.world.run(seconds)
         self.network.unblock(number)
 
@@ -111,74 +114,74 @@ def _swap(one: bytes, other: bytes, transaction: KvTransaction) -> Coro[None]:
 
 
 @pytest.mark.parametrize("cut", CUTS)
-def test_a_partition_causes_a_short_outage(cut: str) -> None:
-    probed = Probed()
-    probed.probe()
-    probed.cut(CUTS[cut], 4.0)
-    probed.world.run(1.5)
-    seconds, probe = probed.longest_outage()
+def test_partition_causes_a_short_outage(cut: str) -> None:
+    harness = ProbedCluster()
+    harness.probe()
+    harness.cut(CUTS[cut], 4.0)
+    harness.world.run(1.5)
+    seconds, probe = harness.longest_outage()
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
 @pytest.mark.parametrize("cut", ["1 and 2", "1 to 2", "2 to 1", "2 from all", "the client and 1"])
 def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     """TCP reports nothing behind a proxy, and on systems other than Linux."""
-    probed = Probed(reports_loss=False)
-    probed.probe(transactions=False)
-    probed.cut(CUTS[cut], 4.0)
-    seconds, probe = probed.longest_outage()
+    harness = ProbedCluster(reports_loss=False)
+    harness.probe(transactions=False)
+    harness.cut(CUTS[cut], 4.0)
+    seconds, probe = harness.longest_outage()
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
-def test_a_flapping_link_causes_short_outages() -> None:
-    probed = Probed()
-    probed.probe(transactions=False)
+def test_flapping_link_causes_short_outages() -> None:
+    harness = ProbedCluster()
+    harness.probe(transactions=False)
     for seconds in (0.4, 1.5, 0.8, 2.5):
-        probed.cut(CUTS["1 and 2"], seconds)
-        probed.world.run(seconds / 2)
-    seconds, probe = probed.longest_outage()
+        harness.cut(CUTS["1 and 2"], seconds)
+        harness.world.run(seconds / 2)
+    seconds, probe = harness.longest_outage()
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
-def test_a_new_client_routes_around_a_node_that_it_cannot_dial() -> None:
-    probed = Probed()
-    probed.network.block(both("client", "n2"))
-    probed.probe(transactions=False)
-    probed.world.run(3.0)
-    seconds, probe = probed.longest_outage()
+def test_new_client_routes_around_a_node_that_it_cannot_dial() -> None:
+    harness = ProbedCluster()
+    harness.network.block(both_directions("client", "n2"))
+    harness.probe(transactions=False)
+    harness.world.run(3.0)
+    seconds, probe = harness.longest_outage()
     assert seconds < 1.0, probe
 
 
 @pytest.mark.parametrize(("cut", "link"), [("1 and 2", (1, 2)), ("2 and 3", (2, 3)), ("2 to 1", (1, 2))])
 def test_status_names_a_broken_link_until_it_is_repaired(cut: str, link: tuple[int, int]) -> None:
-    probed = Probed()
-    number = probed.network.block(CUTS[cut])
-    probed.world.run(5.0)
-    status = probed.status()
+    harness = ProbedCluster()
+    number = harness.network.block(CUTS[cut])
+    harness.world.run(5.0)
+    status = harness.status()
     assert (status.healthy, status.broken_links, status.suspect_nodes, status.fault_tolerance) == (
         False,
         (link,),
         (),
         0,
     )
-    probed.network.unblock(number)
-    probed.world.run(2.0)
-    status = probed.status()
+    harness.network.unblock(number)
+    harness.world.run(2.0)
+    status = harness.status()
     assert (status.healthy, status.broken_links, status.fault_tolerance) == (True, (), 1)
 
 
 @pytest.mark.parametrize("fault", ["pause", "long pause", "kill", "paused client"])
-def test_a_stopped_process_is_not_taken_for_a_broken_link(fault: str) -> None:
-    probed = Probed()
-    probed.probe(transactions=False)
-    node, links = probed.cluster.nodes[1], probed.network.connection_ids()
+def test_stopped_process_is_not_reported_as_a_broken_link(fault: str) -> None:
+    harness = ProbedCluster()
+    harness.probe(transactions=False)
+    node, links = harness.cluster.nodes[1], harness.network.connection_ids()
     if fault == "kill":
         node.crash()
-        probed.world.call_later(4.0, node.restart)
+        harness.world.call_later(4.0, node.restart)
     else:
-        (probed.client if fault == "paused client" else node).pause(12.0 if fault == "long pause" else 4.0)
+        (harness.client if fault == "paused client" else node).pause(12.0 if fault == "long pause" else 4.0)
     for _ in range(160 if fault == "long pause" else 80):
-        probed.world.run(0.1)
-        assert probed.status().broken_links == ()
+        harness.world.run(0.1)
+        assert harness.status().broken_links == ()
     if fault in ("pause", "paused client"):
-        assert set(links) <= set(probed.network.connection_ids()), "every connection has survived"
+        assert set(links) <= set(harness.network.connection_ids()), "every connection has survived"

@@ -1,4 +1,4 @@
-"""In some runs the policy splits and merges by itself, and ranges stay few all the same."""
+"""Tests of the runs in which the placement driver splits and merges ranges automatically, up to a range limit."""
 
 from collections import Counter
 
@@ -14,13 +14,13 @@ from argosy.testing.runner.simulation import Simulation
 
 SEEDS = 1000
 NEVER = 1 << 30
-IDLE_SECONDS = 60.0  # after a run, in which all load is forgotten
+IDLE_SECONDS = 60.0  # Idle time after a run, long enough for all load statistics to decay.
 
 
-def reached(
+def probe_hits(
     monkeypatch, workload: str, size: int, load: int, groups: int = membership.EAGER_GROUPS_MAX
 ) -> Counter[str]:
-    """What a run without faults reaches, whose policy splits at this size and load."""
+    """Return the probe hits of a fault-free run whose ranges split at this size and load."""
     monkeypatch.setattr(
         membership, "random_cluster_settings", lambda *_: (ClusterSettings(split_bytes=size, split_load=load), 1.0)
     )
@@ -31,32 +31,34 @@ def reached(
     return counts
 
 
-def test_a_fifth_of_the_seeds_have_an_eager_policy() -> None:
+def test_one_fifth_of_the_seeds_split_and_merge_eagerly() -> None:
     eager = [
-        rules
-        for rules, cold in (random_cluster_settings(seed, True) for seed in range(SEEDS))
-        if cold < MERGE_IDLE_SECONDS
+        settings
+        for settings, idle_seconds in (random_cluster_settings(seed, True) for seed in range(SEEDS))
+        if idle_seconds < MERGE_IDLE_SECONDS
     ]
     assert len(eager) == pytest.approx(SEEDS / 5, rel=0.2)
-    assert all(rules.split_load and rules.split_bytes < 1 << 20 for rules in eager)
+    assert all(settings.split_load and settings.split_bytes < 1 << 20 for settings in eager)
 
 
-def test_who_asks_for_so_many_ranges_gets_no_eager_policy() -> None:
+def test_fixed_range_count_disables_eager_splits_and_merges() -> None:
     seed = next(seed for seed in range(SEEDS) if random_cluster_settings(seed, True)[1] < MERGE_IDLE_SECONDS)
-    drawn, given = Simulation(seed).membership, Simulation(seed, ranges=1).membership
-    assert drawn.cold_seconds < given.cold_seconds == MERGE_IDLE_SECONDS
-    assert given.cluster_settings == ClusterSettings(dead_milliseconds=drawn.cluster_settings.dead_milliseconds)
+    random_ranges, fixed_ranges = Simulation(seed).membership, Simulation(seed, ranges=1).membership
+    assert random_ranges.cold_seconds < fixed_ranges.cold_seconds == MERGE_IDLE_SECONDS
+    assert fixed_ranges.cluster_settings == ClusterSettings(
+        dead_milliseconds=random_ranges.cluster_settings.dead_milliseconds
+    )
 
 
-def test_a_large_range_is_split_until_there_are_enough(monkeypatch) -> None:
-    counts = reached(monkeypatch, "lists", 1 << 10, NEVER, groups=3)
-    assert 2 <= counts["placement: a range is split for its size"] <= 5
-    assert not counts["placement: a range is split for its load"]
+def test_large_range_is_split_up_to_the_range_limit(monkeypatch) -> None:
+    counts = probe_hits(monkeypatch, "lists", 1 << 10, NEVER, groups=3)
+    assert 2 <= counts["placement: range split by size"] <= 5
+    assert not counts["placement: range split by load"]
 
 
-def test_a_busy_range_is_split_and_merged_again_when_it_is_cold(monkeypatch) -> None:
-    counts = reached(monkeypatch, "registers", NEVER, min(membership.EAGER_SPLIT_LOAD))
-    assert counts["placement: a range is split for its load"]
-    assert not counts["placement: a range is split for its size"]
-    assert counts["placement: cold ranges are to merge"]
-    assert counts["placement: ranges are merged"]
+def test_hot_range_is_split_and_merged_again_when_cold(monkeypatch) -> None:
+    counts = probe_hits(monkeypatch, "registers", NEVER, min(membership.EAGER_SPLIT_LOAD))
+    assert counts["placement: range split by load"]
+    assert not counts["placement: range split by size"]
+    assert counts["placement: merge of cold ranges planned"]
+    assert counts["placement: ranges merged"]

@@ -1,50 +1,50 @@
-"""A node that is about to stop: others lead what it led, before it has gone."""
+"""Tests that a node transfers its leaderships before it shuts down."""
 
 import argosy.testing
 from argosy.node.raft.messages import Role
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
 
 
-def led(host):
-    return [number for number, group in host.replicas.by_group.items() if group.raft.role == Role.LEADER]
+def led_groups(store):
+    return [group_id for group_id, replica in store.replicas.by_group.items() if replica.raft.role == Role.LEADER]
 
 
-def test_a_node_retires_and_another_leads_at_once():
+def test_shutdown_drain_transfers_all_leaderships():
     with argosy.testing.cluster(nodes=3, seed=1) as c:
         c.database["key"] = b"value"
         node = c.leader("key")
-        host = c._get_node(node).store
-        groups, handed = led(host), []
-        host.start_task(drain_leaders_for_shutdown(host, host.outbox), lambda result, error: handed.append(result))
+        store = c._get_node(node).store
+        groups, results = led_groups(store), []
+        store.start_task(drain_leaders_for_shutdown(store, store.outbox), lambda result, error: results.append(result))
         c.run_for(1.0)
-        assert handed == [len(groups)]
-        assert led(host) == []
+        assert results == [len(groups)]
+        assert led_groups(store) == []
         assert c.leader("key") not in (None, node)
         c.crash(node)
         before = c.now
         assert c.database["key"] == b"value"
-        assert c.now - before < 0.5, "nobody waits for an election"
+        assert c.now - before < 0.5, "the read does not wait for an election"
 
 
-def test_who_has_no_successor_stops_at_once():
+def test_drain_without_a_transfer_target_finishes_immediately():
     with argosy.testing.cluster(nodes=1, seed=1) as c:
-        host, handed = c._get_node(1).store, []
-        host.start_task(drain_leaders_for_shutdown(host, host.outbox), lambda result, error: handed.append(result))
+        store, results = c._get_node(1).store, []
+        store.start_task(drain_leaders_for_shutdown(store, store.outbox), lambda result, error: results.append(result))
         c.run_for(1.0)
-        assert handed == [0]
+        assert results == [0]
 
 
-def test_a_node_that_has_just_started_is_no_successor():
+def test_recently_restarted_node_is_not_a_transfer_target():
     with argosy.testing.cluster(nodes=3, seed=1) as c:
         c.database["key"] = b"value"
         node = c.leader("key")
-        first = min(set(c.nodes) - {node})
-        c.crash(first)
+        restarted = min(set(c.nodes) - {node})
+        c.crash(restarted)
         c.run_for(2.0)
-        c.restart(first)
+        c.restart(restarted)
         c.run_for(0.4)
-        host, handed = c._get_node(node).store, []
-        assert first in host.outbox.connection_by_node
-        host.start_task(drain_leaders_for_shutdown(host, host.outbox), lambda result, error: handed.append(result))
+        store, results = c._get_node(node).store, []
+        assert restarted in store.outbox.connection_by_node
+        store.start_task(drain_leaders_for_shutdown(store, store.outbox), lambda result, error: results.append(result))
         c.run_for(0.7)
-        assert handed, "it may not lead yet, and another one can"
+        assert results, "the restarted node may not lead yet, but another node can"

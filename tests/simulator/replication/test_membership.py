@@ -1,4 +1,4 @@
-"""An operator sends nodes away, takes them back and gives up the dead."""
+"""Simulated node administration: draining, decommissioning, recommissioning and the removal of dead nodes."""
 
 from random import Random
 
@@ -9,101 +9,104 @@ from argosy.testing.runner.simulation import SimClient, Simulation
 from tests.simulator.cluster_harness import ClusterHarness
 
 
-def told(
-    formed: ClusterHarness, message: AdminNodeOperation | GetDrainProgress
+def call_pd(
+    harness: ClusterHarness, message: AdminNodeOperation | GetDrainProgress
 ) -> Done | Refused | DrainProgressResponse:
-    reply: Done | Refused | DrainProgressResponse = formed.execute(
-        formed.admin_client.client.router.call_pd(message, 5.0)
+    reply: Done | Refused | DrainProgressResponse = harness.execute(
+        harness.admin_client.client.router.call_pd(message, 5.0)
     )
     return reply
 
 
-def state(formed: ClusterHarness, node: int) -> str:
-    left = told(formed, GetDrainProgress(node))
-    assert isinstance(left, DrainProgressResponse)
-    return left.state
+def state(harness: ClusterHarness, node: int) -> str:
+    progress = call_pd(harness, GetDrainProgress(node))
+    assert isinstance(progress, DrainProgressResponse)
+    return progress.state
 
 
-def goes_on(formed: ClusterHarness) -> None:
-    formed.put(b"later", b"row")
-    assert formed.get(b"first") == formed.get(b"later")
-    formed.cluster.compare_replicas()
+def assert_available(harness: ClusterHarness) -> None:
+    harness.put(b"later", b"row")
+    assert harness.get(b"first") == harness.get(b"later")
+    harness.cluster.compare_replicas()
 
 
-def test_a_decommissioned_node_ends_by_itself_and_another_one_comes() -> None:
-    formed = ClusterHarness(nodes=4)
-    node = formed.leader()
-    assert told(formed, AdminNodeOperation(node.node, "decommission")) == Done()
-    assert formed.world.run(60.0, lambda: node.dead)
+def test_decommissioned_node_stops_and_is_replaced() -> None:
+    harness = ClusterHarness(nodes=4)
+    node = harness.leader()
+    assert call_pd(harness, AdminNodeOperation(node.node, "decommission")) == Done()
+    assert harness.world.run(60.0, lambda: node.dead)
     assert not node.up
     node.restart()
-    assert not node.up, "it never comes back"
-    assert formed.world.run(20.0, lambda: [each.up for each in formed.cluster.live_nodes()] == [True] * 4)
-    assert state(formed, node.node) == "removed"
-    assert formed.world.run(20.0, formed.is_fully_replicated)
-    goes_on(formed)
+    assert not node.up, "a removed node cannot restart"
+    assert harness.world.run(20.0, lambda: [each.up for each in harness.cluster.live_nodes()] == [True] * 4)
+    assert state(harness, node.node) == "removed"
+    assert harness.world.run(20.0, harness.is_fully_replicated)
+    assert_available(harness)
 
 
-def test_who_was_removed_while_it_was_down_ends_when_it_is_back() -> None:
-    formed = ClusterHarness(nodes=4)
-    node = formed.cluster.nodes[3]
-    told(formed, AdminNodeOperation(4, "decommission"))
+def test_node_removed_while_down_stops_after_its_restart() -> None:
+    harness = ClusterHarness(nodes=4)
+    node = harness.cluster.nodes[3]
+    call_pd(harness, AdminNodeOperation(4, "decommission"))
     node.crash()
-    assert formed.world.run(60.0, lambda: state(formed, 4) == "removed")
-    others = [each.store.hooks.routes for each in formed.cluster.nodes[:3]]
-    assert formed.world.run(10.0, lambda: [each.nodes() for each in others] == [(1, 2, 3)] * 3), "nobody looks for it"
+    assert harness.world.run(60.0, lambda: state(harness, 4) == "removed")
+    others = [each.store.hooks.routes for each in harness.cluster.nodes[:3]]
+    assert harness.world.run(10.0, lambda: [each.nodes() for each in others] == [(1, 2, 3)] * 3), (
+        "the other nodes drop the removed node's address"
+    )
     assert not node.dead
     node.restart()
-    assert formed.world.run(10.0, lambda: node.dead)
-    goes_on(formed)
+    assert harness.world.run(10.0, lambda: node.dead)
+    assert_available(harness)
 
 
-def test_a_dead_node_is_given_up_when_another_has_taken_its_place() -> None:
-    formed = ClusterHarness(nodes=3)
-    formed.cluster.nodes[2].lose_disk()
-    assert formed.world.run(60.0, lambda: any("n3 is given up" in note for note in formed.log_lines))
-    assert formed.world.run(60.0, formed.is_fully_replicated)
-    assert formed.world.run(20.0, lambda: state(formed, 3) == "removed")
-    joined, given_up = (
-        next(at for at, note in enumerate(formed.log_lines) if text in note)
-        for text in ("n4 has joined", "n3 is given up")
+def test_dead_node_is_decommissioned_after_its_replacement_joins() -> None:
+    harness = ClusterHarness(nodes=3)
+    harness.cluster.nodes[2].lose_disk()
+    assert harness.world.run(60.0, lambda: any("n3 is being decommissioned" in line for line in harness.log_lines))
+    assert harness.world.run(60.0, harness.is_fully_replicated)
+    assert harness.world.run(20.0, lambda: state(harness, 3) == "removed")
+    joined, decommissioned = (
+        next(position for position, line in enumerate(harness.log_lines) if text in line)
+        for text in ("n4 has joined", "n3 is being decommissioned")
     )
-    assert joined < given_up, "with two nodes for three replicas there is nowhere to go"
-    goes_on(formed)
+    assert joined < decommissioned, "two nodes cannot hold three replicas"
+    assert_available(harness)
 
 
-def test_an_operator_finds_the_cluster_when_every_node_of_the_beginning_is_gone() -> None:
-    formed = ClusterHarness(nodes=3)
-    first = list(formed.cluster.nodes)
-    for _ in first:
-        formed.membership.request_new_node()
-    assert formed.world.run(20.0, lambda: [each.up for each in formed.cluster.nodes] == [True] * 6)
-    formed.cluster.request_new_node = lambda: None  # the operator says nothing meanwhile, so hears nothing
-    other = SimClient(formed.world, "other", [each.address for each in formed.cluster.nodes])
-    for node in first:
+def test_admin_client_finds_the_cluster_after_all_original_nodes_are_gone() -> None:
+    harness = ClusterHarness(nodes=3)
+    original_nodes = list(harness.cluster.nodes)
+    for _ in original_nodes:
+        harness.membership.request_new_node()
+    assert harness.world.run(20.0, lambda: [each.up for each in harness.cluster.nodes] == [True] * 6)
+    # The admin client sends nothing meanwhile, so it learns no new address.
+    harness.cluster.request_new_node = lambda: None
+    other = SimClient(harness.world, "other", [each.address for each in harness.cluster.nodes])
+    for node in original_nodes:
         other.spawn(other.client.router.call_pd(AdminNodeOperation(node.node, "decommission"), 5.0))
-        assert formed.world.run(60.0, lambda node=node: node.dead)
-    goes_on(formed)
+        assert harness.world.run(60.0, lambda node=node: node.dead)
+    assert_available(harness)
 
 
-def test_at_the_end_nobody_drains_or_leaves() -> None:
-    formed = ClusterHarness(nodes=4)
-    assert told(formed, AdminNodeOperation(1, "drain")) == Done()
-    assert told(formed, AdminNodeOperation(2, "decommission")) == Done()
-    assert (state(formed, 1), state(formed, 2)) == ("draining", "leaving")
-    formed.execute(formed.membership.undo_node_operations())
-    assert (state(formed, 1), state(formed, 2)) == ("up", "up")
+def test_drains_and_decommissions_are_undone_at_the_end() -> None:
+    harness = ClusterHarness(nodes=4)
+    assert call_pd(harness, AdminNodeOperation(1, "drain")) == Done()
+    assert call_pd(harness, AdminNodeOperation(2, "decommission")) == Done()
+    assert (state(harness, 1), state(harness, 2)) == ("draining", "leaving")
+    harness.execute(harness.membership.undo_node_operations())
+    assert (state(harness, 1), state(harness, 2)) == ("up", "up")
 
 
-def test_whom_the_operator_sent_away_may_be_called_back_but_not_the_dead() -> None:
+def test_random_node_operations_undo_only_earlier_ones_and_skip_dead_nodes() -> None:
     cluster = (simulation := Simulation(1, nodes=4, clients=0)).cluster
-    for order, back in UNDO_OPERATIONS.items():
-        away: set[int] = set()
-        orders = [simulation.membership.next_node_request(order, Random(seed)) for seed in range(40)]
-        assert {each.operation for each in orders} == {order, back}
-        for each in orders:
-            assert each.operation == order or each.node in away
-            away = away | {each.node} if each.operation == order else away - {each.node}
+    for operation, undo in UNDO_OPERATIONS.items():
+        affected: set[int] = set()
+        requests = [simulation.membership.next_node_request(operation, Random(seed)) for seed in range(40)]
+        assert {each.operation for each in requests} == {operation, undo}
+        for each in requests:
+            assert each.operation == operation or each.node in affected
+            affected = affected | {each.node} if each.operation == operation else affected - {each.node}
     for node in cluster.nodes[1:]:
         node.dead = True
     assert {simulation.membership.next_node_request("drain", Random(seed)).node for seed in range(40)} == {1}

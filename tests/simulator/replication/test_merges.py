@@ -1,4 +1,4 @@
-"""Merges in the simulated world, one at a time: in peace, and with a node that dies or is cut off at any step."""
+"""Simulated range merges: without faults, and with a node that crashes or is partitioned at each step."""
 
 from dataclasses import replace
 from typing import Any
@@ -14,142 +14,146 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN
 
-PATIENCE_SECONDS = 120.0
+TIMEOUT_SECONDS = 120.0
 
 
-class Joined(Simulation):
-    """Three nodes with a range split in two; nothing goes wrong but what a test does."""
+class SplitCluster(Simulation):
+    """Three nodes with one range split in two. The only faults are those that the test injects."""
 
     def __init__(self, seed: int, **settings: Any) -> None:
         super().__init__(seed, "bank", nodes=3, ranges=1)
         self.settings = replace(self.settings, **settings)
         self.world.network.link_model = LAN
         self.bootstrap()
-        self.ask_until_done(lambda: AdminSplit(USER_SPACE + b"m"))
-        self.until(lambda: len(self.groups()) == 2)
+        self.call_until_done(lambda: AdminSplit(USER_SPACE + b"m"))
+        self.wait_until(lambda: len(self.groups()) == 2)
 
-    def ask(self, message: Any) -> Any:
+    def call_pd(self, message: Any) -> Any:
         return self._run_until_done(
-            str(message), PATIENCE_SECONDS, self.admin_client.client.router.call_pd(message, 20.0)
+            str(message), TIMEOUT_SECONDS, self.admin_client.client.router.call_pd(message, 20.0)
         )
 
-    def ask_until_done(self, message: Any) -> None:
+    def call_until_done(self, message: Any) -> None:
         def done() -> bool:
-            return isinstance(self.ask(message()), Done)
+            return isinstance(self.call_pd(message()), Done)
 
-        self.until(done)
+        self.wait_until(done)
 
-    def until(self, fact: Any) -> None:
-        end = self.world.now + PATIENCE_SECONDS
-        while not fact():
-            assert self.world.now < end, "it does not come"
+    def wait_until(self, condition: Any) -> None:
+        end = self.world.now + TIMEOUT_SECONDS
+        while not condition():
+            assert self.world.now < end, "the condition did not become true in time"
             self.world.run(0.5)
 
     def ranges(self) -> list[bytes]:
-        return [each.descriptor.start for each in self.ask(ListRanges(USER_SPACE, 9)).ranges]
+        return [each.descriptor.start for each in self.call_pd(ListRanges(USER_SPACE, 9)).ranges]
 
     def groups(self) -> set[int]:
-        """What lies on all nodes alike, if they agree."""
-        held = [set(node.store.replicas.by_group) - {0} for node in self.cluster.nodes if node.up]
-        return held[0] if all(each == held[0] for each in held) else set()
+        """Return the ids of the ranges on the running nodes, or an empty set if the nodes disagree."""
+        group_ids = [set(node.store.replicas.by_group) - {0} for node in self.cluster.nodes if node.up]
+        return group_ids[0] if all(each == group_ids[0] for each in group_ids) else set()
 
     def fill(self, prefix: bytes) -> None:
-        """Forty entries more in the log of a range."""
+        """Add 40 entries to the log of the range that contains `prefix`."""
         for number in range(40):
             self._run_until_done(
-                "a put", PATIENCE_SECONDS, self.admin_client.database.put(prefix + b"%02d" % number, b"value")
+                "a put", TIMEOUT_SECONDS, self.admin_client.database.put(prefix + b"%02d" % number, b"value")
             )
 
-    def rested(self) -> "Joined":
-        """Every group has three voters, and is left alone."""
-        self.until(
-            lambda: all(len(each.descriptor.replicas) == 3 for each in self.ask(ListRanges(USER_SPACE, 9)).ranges)
+    def stabilize(self) -> "SplitCluster":
+        """Wait until every range has three replicas, and then let the cluster go idle."""
+        self.wait_until(
+            lambda: all(len(each.descriptor.replicas) == 3 for each in self.call_pd(ListRanges(USER_SPACE, 9)).ranges)
         )
         self.world.run(15.0)
         return self
 
 
-def test_a_merge_joins_two_ranges_on_every_node():
-    world = Joined(1).rested()
-    assert world.ask(AdminMerge(USER_SPACE + b"m")) == Done()
-    assert len(world.ranges()) == 1
-    world.world.run(1.0)
-    assert world.groups() == {1}
-    assert "no range begins" in world.ask(AdminMerge(USER_SPACE + b"m")).reason
-    world.cluster.compare_replicas()
+def test_merge_joins_two_ranges_on_every_node():
+    harness = SplitCluster(1).stabilize()
+    assert harness.call_pd(AdminMerge(USER_SPACE + b"m")) == Done()
+    assert len(harness.ranges()) == 1
+    harness.world.run(1.0)
+    assert harness.groups() == {1}
+    assert "no range starts" in harness.call_pd(AdminMerge(USER_SPACE + b"m")).reason
+    harness.cluster.compare_replicas()
 
 
-def test_a_node_that_is_away_ends_a_merge_before_it_freezes_anything():
-    world = Joined(2).rested()
-    world.cluster.nodes[2].crash()
-    reply = world.ask(AdminMerge(USER_SPACE + b"m"))
+def test_merge_is_refused_without_freezing_while_a_node_is_down():
+    harness = SplitCluster(2).stabilize()
+    harness.cluster.nodes[2].crash()
+    reply = harness.call_pd(AdminMerge(USER_SPACE + b"m"))
     assert type(reply) is Refused
-    assert not any(frozen(world))
-    world.cluster.nodes[2].restart()
-    world.ask_until_done(lambda: AdminMerge(USER_SPACE + b"m"))
-    assert len(world.ranges()) == 1
+    assert not any(frozen_merge_ids(harness))
+    harness.cluster.nodes[2].restart()
+    harness.call_until_done(lambda: AdminMerge(USER_SPACE + b"m"))
+    assert len(harness.ranges()) == 1
 
 
-def frozen(world: Joined) -> list[int]:
+def frozen_merge_ids(harness: SplitCluster) -> list[int]:
     return [
-        group.machine.frozen_merge_id
-        for node in world.cluster.nodes
+        replica.machine.frozen_merge_id
+        for node in harness.cluster.nodes
         if node.up
-        for group in node.store.replicas.by_group.values()
-        if group.machine is not None and group.machine.frozen_merge_id
+        for replica in node.store.replicas.by_group.values()
+        if replica.machine is not None and replica.machine.frozen_merge_id
     ]
 
 
 @pytest.mark.parametrize("node", [0, 1, 2])
 @pytest.mark.parametrize("milliseconds", [5, 15, 30, 60, 120, 240])
-def test_whichever_node_dies_at_whichever_step_the_merge_is_ended_and_can_be_done(node, milliseconds):
-    """Nodes lead both sides, or group 0; their freeze or their longer span may be durable or not."""
-    world = Joined(10 + milliseconds).rested()
-    victim = world.cluster.nodes[node]
-    world.admin_client.spawn(world.admin_client.client.router.call_pd(AdminMerge(USER_SPACE + b"m"), 20.0))
-    world.world.run(milliseconds / 1000)
+def test_merge_is_resolved_after_a_crash_at_any_step(node, milliseconds):
+    """The node may lead either range or the placement driver. Its freeze or its extended span may not be durable."""
+    harness = SplitCluster(10 + milliseconds).stabilize()
+    victim = harness.cluster.nodes[node]
+    harness.admin_client.spawn(harness.admin_client.client.router.call_pd(AdminMerge(USER_SPACE + b"m"), 20.0))
+    harness.world.run(milliseconds / 1000)
     victim.crash(silent=milliseconds % 2 == 1)
-    world.world.run(2.0)
+    harness.world.run(2.0)
     victim.restart()
-    world.until(lambda: not frozen(world))
-    if len(world.ranges()) == 2:
-        world.ask_until_done(lambda: AdminMerge(USER_SPACE + b"m"))
-    world.until(lambda: world.groups() == {1})
-    world.cluster.compare_replicas()
+    harness.wait_until(lambda: not frozen_merge_ids(harness))
+    if len(harness.ranges()) == 2:
+        harness.call_until_done(lambda: AdminMerge(USER_SPACE + b"m"))
+    harness.wait_until(lambda: harness.groups() == {1})
+    harness.cluster.compare_replicas()
 
 
-@pytest.mark.parametrize("kept", [1_000, 0])
-def test_a_left_replica_that_is_behind_finds_its_right_side_or_gets_the_rows_of_both(kept):
-    """It is cut off once it has said that it holds the freeze, and crashes; the others merge and go on meanwhile."""
-    world = Joined(3, log_retained_entries=kept).rested()  # what is kept for followers decides: a log, or a snapshot
-    behind = bystander(world)
-    network = world.world.network
-    said: list[DurableStateResponse] = []
+@pytest.mark.parametrize("retained", [1_000, 0])
+def test_lagging_left_replica_completes_a_merge_by_log_or_snapshot(retained):
+    """A node is partitioned once it has reported the freeze as durable, and crashes. The others merge and continue."""
+    # Log retention decides whether the node catches up from the log or from a snapshot.
+    harness = SplitCluster(3, log_retained_entries=retained).stabilize()
+    lagging = non_leader(harness)
+    network = harness.world.network
+    responses: list[DurableStateResponse] = []
 
-    def watch(source: Any, target: Any, frame: Frame) -> None:
-        if source is behind and frame.kind == FrameKind.REPLIES:
+    def on_frame(source: Any, target: Any, frame: Frame) -> None:
+        if source is lagging and frame.kind == FrameKind.REPLIES:
             replies = [decode(body) for _, body in frame.payload]
-            said.extend(each for each in replies if type(each) is DurableStateResponse)
-            if any(each.merge_id for each in said) and not said[-1].merge_id:  # the freeze, and then the left's rows
-                network.block([(name, behind.name) for name in world.cluster.process_names() if name != behind.name])
+            responses.extend(each for each in replies if type(each) is DurableStateResponse)
+            # The node has reported the right range's freeze, and then the left range's state.
+            if any(each.merge_id for each in responses) and not responses[-1].merge_id:
+                network.block(
+                    [(name, lagging.name) for name in harness.cluster.process_names() if name != lagging.name]
+                )
 
-    network.on_frame = watch
-    assert world.ask(AdminMerge(USER_SPACE + b"m")) == Done()
-    world.world.run(1.0)
-    assert 2 in behind.store.replicas.by_group, "its right side waits for it"
-    behind.crash()
-    behind.restart()
-    world.fill(b"z")
-    world.world.run(1.0)
-    assert 2 in behind.store.replicas.by_group
+    network.on_frame = on_frame
+    assert harness.call_pd(AdminMerge(USER_SPACE + b"m")) == Done()
+    harness.world.run(1.0)
+    assert 2 in lagging.store.replicas.by_group, "the right-hand replica waits for the left one"
+    lagging.crash()
+    lagging.restart()
+    harness.fill(b"z")
+    harness.world.run(1.0)
+    assert 2 in lagging.store.replicas.by_group
     network.on_frame = None
     network.heal()
-    world.until(lambda: world.groups() == {1})
-    world.cluster.compare_replicas()
+    harness.wait_until(lambda: harness.groups() == {1})
+    harness.cluster.compare_replicas()
 
 
-def bystander(world: Joined) -> Any:
-    """A node that leads neither group 0 nor the left side."""
-    leads = {node: {number for number, group in node.store.replicas.by_group.items() if group.leader_term}
-             for node in world.cluster.nodes}  # fmt: skip
-    return next(each for each in world.cluster.nodes if not leads[each] & {0, 1})
+def non_leader(harness: SplitCluster) -> Any:
+    """Return a node that leads neither the placement driver nor the left range."""
+    leads = {node: {group_id for group_id, replica in node.store.replicas.by_group.items() if replica.leader_term}
+             for node in harness.cluster.nodes}  # fmt: skip
+    return next(each for each in harness.cluster.nodes if not leads[each] & {0, 1})

@@ -22,10 +22,10 @@ CATALOG = b"\x00c"
 
 
 @pytest.fixture
-def formed() -> ClusterHarness:
-    made = ClusterHarness()
-    made.world.run(10.0)  # The rows become durable.
-    return made
+def harness() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.world.run(10.0)  # The rows become durable.
+    return harness
 
 
 def corrupt(node: SimNode, key: bytes = FIRST) -> None:
@@ -39,166 +39,168 @@ def restart_corrupt(node: SimNode, key: bytes = FIRST) -> None:
     node.restart()
 
 
-def falsify(formed: ClusterHarness, node: SimNode, suffix: bytes) -> None:
-    """Give a node another value that passes every local check."""
-    formed.cluster.compare_replicas = lambda: None
+def diverge(harness: ClusterHarness, node: SimNode, suffix: bytes) -> None:
+    """Change a value on one node in a way that passes every local check."""
+    harness.cluster.compare_replicas = lambda: None
     node.crash()
-    key, tail, value = node.disk.rows[FIRST][0]
-    node.disk.put(key, tail, value + suffix)
+    key, key_suffix, value = node.disk.rows[FIRST][0]
+    node.disk.put(key, key_suffix, value + suffix)
     node.restart()
     node.has_latent_corruption = True
-    formed.world.run(3.0)
+    harness.world.run(3.0)
 
 
-def status(formed: ClusterHarness):
-    return formed.execute(formed.admin_client.client.router.call_pd(GetClusterStatus(), 10.0))
+def status(harness: ClusterHarness):
+    return harness.execute(harness.admin_client.client.router.call_pd(GetClusterStatus(), 10.0))
 
 
-def replica(node: SimNode, group: int = RANGE_ID) -> int:
-    found = node.store.replicas.by_group.get(group) if node.up else None
-    return 0 if found is None or found.machine is None else found.replica_id
+def replica_id(node: SimNode, group: int = RANGE_ID) -> int:
+    local = node.store.replicas.by_group.get(group) if node.up else None
+    return 0 if local is None or local.machine is None else local.replica_id
 
 
-def check(formed: ClusterHarness):
-    router = formed.admin_client.client.router
-    descriptor = formed.execute(router.locate(USER_SPACE + b"first", 5.0))
-    return formed.execute(
+def check(harness: ClusterHarness):
+    router = harness.admin_client.client.router
+    descriptor = harness.execute(router.locate(USER_SPACE + b"first", 5.0))
+    return harness.execute(
         check_group(RANGE_ID, [1, 2, 3], lambda message: router.call_group(descriptor, message, 15.0))
     )
 
 
-def await_replacement(formed: ClusterHarness, node: SimNode, group: int = RANGE_ID) -> None:
-    assert formed.world.run(60.0, lambda: replica(node, group) > 3 and formed.is_fully_replicated())
-    formed.world.run(5.0)
-    found = status(formed)
-    assert (found.healthy, found.quarantined) == (True, ())
+def await_replacement(harness: ClusterHarness, node: SimNode, group: int = RANGE_ID) -> None:
+    assert harness.world.run(60.0, lambda: replica_id(node, group) > 3 and harness.is_fully_replicated())
+    harness.world.run(5.0)
+    health = status(harness)
+    assert (health.healthy, health.quarantined) == (True, ())
     assert not node.store.replicas.quarantined
 
 
 @pytest.mark.parametrize(("group", "key"), [(RANGE_ID, FIRST), (0, CATALOG)])
 @pytest.mark.parametrize("leads", [True, False])
-def test_a_corrupt_replica_is_replaced_under_a_new_id(formed, group, key, leads):
-    node = next(each for each in formed.cluster.nodes if (each is formed.leader(group)) == leads)
-    other = replica(node, 1 - group)
+def test_corrupt_replica_is_replaced_under_a_new_id(harness, group, key, leads):
+    node = next(each for each in harness.cluster.nodes if (each is harness.leader(group)) == leads)
+    other = replica_id(node, 1 - group)
     restart_corrupt(node, key)
-    assert replica(node, group) == 0
-    formed.put(b"second", b"row")
-    await_replacement(formed, node, group)
-    assert status(formed).replaced == ((group, node.node),)
-    assert replica(node, 1 - group) == other
-    assert formed.get(b"first") == b"row"
-    formed.cluster.compare_replicas()
+    assert replica_id(node, group) == 0
+    harness.put(b"second", b"row")
+    await_replacement(harness, node, group)
+    assert status(harness).replaced == ((group, node.node),)
+    assert replica_id(node, 1 - group) == other
+    assert harness.get(b"first") == b"row"
+    harness.cluster.compare_replicas()
 
 
-def test_a_quarantined_replica_keeps_its_log_and_stays_out_until_a_sound_quorum_exists(formed):
-    down, damaged = [each for each in formed.cluster.nodes if each is not formed.leader()]
+def test_quarantined_replica_keeps_its_log_until_an_intact_quorum_exists(harness):
+    down, damaged = [each for each in harness.cluster.nodes if each is not harness.leader()]
     down.crash()
     restart_corrupt(damaged)
-    formed.world.run(20.0)
+    harness.world.run(20.0)
     damaged.crash()
     damaged.restart()
-    formed.expect_put_failure(b"second")
-    found = status(formed)
-    assert (found.healthy, found.quarantined, found.unavailable) == (False, ((RANGE_ID, damaged.node),), 1)
+    harness.expect_put_failure(b"second")
+    health = status(harness)
+    assert (health.healthy, health.quarantined, health.unavailable) == (False, ((RANGE_ID, damaged.node),), 1)
     assert damaged.disk.logs[RANGE_ID].hard_state[0] > 0
     down.restart()
-    await_replacement(formed, damaged)
+    await_replacement(harness, damaged)
 
 
-def test_a_damaged_replica_is_kept_while_another_one_is_corrupt_too(formed):
-    first, second = [each for each in formed.cluster.nodes if each is not formed.leader()]
+def test_corrupt_replica_is_kept_while_a_second_one_is_corrupt(harness):
+    first, second = [each for each in harness.cluster.nodes if each is not harness.leader()]
     restart_corrupt(first)
     corrupt(second)
-    formed.world.run(40.0)
-    assert status(formed).quarantined == tuple(sorted((RANGE_ID, each.node) for each in (first, second)))
-    assert len(formed.leader().store.replicas.by_group[RANGE_ID].raft.configuration.voters) == 3
+    harness.world.run(40.0)
+    assert status(harness).quarantined == tuple(sorted((RANGE_ID, each.node) for each in (first, second)))
+    assert len(harness.leader().store.replicas.by_group[RANGE_ID].raft.configuration.voters) == 3
 
 
-def test_a_learner_that_turns_out_corrupt_is_not_waited_for(formed):
-    picture = formed.leader(0).store.replicas.by_group[0].machine.refresh_view()
-    assert picture.should_wait_for_learners(RANGE_ID, [3], 1.0)
-    picture.quarantined = {RANGE_ID: {3}}
-    assert not picture.should_wait_for_learners(RANGE_ID, [3], 1.0)
+def test_scheduler_does_not_wait_for_a_corrupt_learner(harness):
+    view = harness.leader(0).store.replicas.by_group[0].machine.refresh_view()
+    assert view.should_wait_for_learners(RANGE_ID, [3], 1.0)
+    view.quarantined = {RANGE_ID: {3}}
+    assert not view.should_wait_for_learners(RANGE_ID, [3], 1.0)
 
 
-def test_a_node_is_not_drained_beside_a_damaged_replica(formed):
-    node = next(each for each in formed.cluster.nodes if each not in (formed.leader(), formed.leader(0)))
-    # This holds the repair back.
-    formed.leader(0).store.replicas.by_group[0].machine.cluster_view.begin_operator(RANGE_ID, None)
+def test_drain_is_refused_while_another_replica_is_corrupt(harness):
+    node = next(each for each in harness.cluster.nodes if each not in (harness.leader(), harness.leader(0)))
+    # A running operator delays the repair.
+    harness.leader(0).store.replicas.by_group[0].machine.cluster_view.begin_operator(RANGE_ID, None)
     restart_corrupt(node)
-    formed.world.run(5.0)
-    assert status(formed).fault_tolerance == 0
-    plan = formed.execute(formed.admin_client.client.router.call_pd(GetNodePlan(formed.leader().node, "drain"), 10.0))
+    harness.world.run(5.0)
+    assert status(harness).fault_tolerance == 0
+    plan = harness.execute(
+        harness.admin_client.client.router.call_pd(GetNodePlan(harness.leader().node, "drain"), 10.0)
+    )
     assert "has a damaged replica" in plan.reason
 
 
-def test_the_right_side_of_a_split_that_was_not_durable_is_quarantined_with_its_left_side(formed):
-    node = next(each for each in formed.cluster.nodes if each is not formed.leader())
-    node.flush_blocked_until = formed.world.now + 60.0
-    formed.execute(formed.admin_operations.send_until_done(AdminSplit(USER_SPACE + b"m")))
-    formed.put(b"right", b"row")
-    formed.world.run(1.0)
+def test_unflushed_split_is_quarantined_with_its_left_replica(harness):
+    node = next(each for each in harness.cluster.nodes if each is not harness.leader())
+    node.flush_blocked_until = harness.world.now + 60.0
+    harness.execute(harness.admin_operations.send_until_done(AdminSplit(USER_SPACE + b"m")))
+    harness.put(b"right", b"row")
+    harness.world.run(1.0)
     (right,) = node.store.replicas.by_group.keys() - {0, RANGE_ID}
     node.state_store._pending_commits.clear()
     node.flush_blocked_until = 0.0
     restart_corrupt(node)
     assert right not in node.disk.replica_states and node.disk.logs[right].entries
-    formed.put(b"right", b"again")
-    assert formed.world.run(60.0, lambda: replica(node) > 3 and replica(node, right) > 3)
-    formed.cluster.compare_replicas()
+    harness.put(b"right", b"again")
+    assert harness.world.run(60.0, lambda: replica_id(node) > 3 and replica_id(node, right) > 3)
+    harness.cluster.compare_replicas()
 
 
-def test_a_check_of_sound_replicas_finds_nothing(formed):
-    found = check(formed)
-    assert (found.damaged, found.compared, found.unchecked) == (False, True, {})
-    assert found.rows == sum(len(rows) for key, rows in formed.leader().disk.rows.items() if key >= b"\x01") > 0
+def test_consistency_check_of_intact_replicas_finds_nothing(harness):
+    result = check(harness)
+    assert (result.damaged, result.compared, result.unchecked) == (False, True, {})
+    assert result.rows == sum(len(rows) for key, rows in harness.leader().disk.rows.items() if key >= b"\x01") > 0
 
 
-def test_a_check_finds_a_corrupt_row(formed):
-    node = formed.cluster.nodes[2]
+def test_consistency_check_finds_a_corrupt_row(harness):
+    node = harness.cluster.nodes[2]
     corrupt(node)
-    assert list(check(formed).corrupt) == [3]
-    await_replacement(formed, node)
+    assert list(check(harness).corrupt) == [3]
+    await_replacement(harness, node)
 
 
-@pytest.mark.parametrize("place", range(3))
-def test_a_replica_that_differs_from_the_majority_is_replaced(formed, place):
-    node = formed.cluster.nodes[place]
-    falsify(formed, node, b"!")
-    assert check(formed).diverged == (node.node,)
-    await_replacement(formed, node)
-    assert node.disk.rows[FIRST] == formed.cluster.nodes[place - 1].disk.rows[FIRST]
+@pytest.mark.parametrize("position", range(3))
+def test_replica_that_differs_from_the_majority_is_replaced(harness, position):
+    node = harness.cluster.nodes[position]
+    diverge(harness, node, b"!")
+    assert check(harness).diverged == (node.node,)
+    await_replacement(harness, node)
+    assert node.disk.rows[FIRST] == harness.cluster.nodes[position - 1].disk.rows[FIRST]
 
 
-def test_the_background_scrub_finds_a_differing_replica_and_a_corrupt_row(monkeypatch):
+def test_background_scrub_finds_a_diverged_replica_and_a_corrupt_row(monkeypatch):
     monkeypatch.setattr("argosy.testing.runner.simulation.SCRUB_SECONDS", (7.0,))
-    formed = ClusterHarness()
-    formed.world.run(10.0)
-    node = formed.cluster.nodes[1]
-    falsify(formed, node, b"!")
-    await_replacement(formed, node)
-    before = replica(node)
+    harness = ClusterHarness()
+    harness.world.run(10.0)
+    node = harness.cluster.nodes[1]
+    diverge(harness, node, b"!")
+    await_replacement(harness, node)
+    before = replica_id(node)
     corrupt(node)
-    assert formed.world.run(60.0, lambda: replica(node) > before)
+    assert harness.world.run(60.0, lambda: replica_id(node) > before)
 
 
-def test_replicas_that_all_differ_are_only_reported(formed):
-    for node in formed.cluster.nodes[1:]:
+def test_replicas_that_all_differ_are_only_reported(harness):
+    for node in harness.cluster.nodes[1:]:
         node.crash()
-    for node, suffix in zip(formed.cluster.nodes[1:], (b"!", b"?"), strict=True):
-        key, tail, value = node.disk.rows[FIRST][0]
-        node.disk.put(key, tail, value + suffix)
+    for node, suffix in zip(harness.cluster.nodes[1:], (b"!", b"?"), strict=True):
+        key, key_suffix, value = node.disk.rows[FIRST][0]
+        node.disk.put(key, key_suffix, value + suffix)
         node.restart()
-    formed.cluster.compare_replicas = lambda: None
-    formed.world.run(5.0)
-    assert check(formed).inconsistent == (1, 2, 3)
-    formed.world.run(30.0)
-    found = status(formed)
-    assert (found.healthy, found.inconsistent, found.quarantined) == (False, (RANGE_ID,), ())
-    assert sorted(map(replica, formed.cluster.nodes)) == [1, 2, 3]
+    harness.cluster.compare_replicas = lambda: None
+    harness.world.run(5.0)
+    assert check(harness).inconsistent == (1, 2, 3)
+    harness.world.run(30.0)
+    health = status(harness)
+    assert (health.healthy, health.inconsistent, health.quarantined) == (False, (RANGE_ID,), ())
+    assert sorted(map(replica_id, harness.cluster.nodes)) == [1, 2, 3]
 
 
-def test_a_majority_is_needed_in_both_halves_of_a_joint_configuration():
+def test_digest_majority_is_needed_in_both_halves_of_a_joint_configuration():
     a, b, c, d, e = (Member(number, number) for number in range(1, 6))
     joint = Configuration(2, 6, (a, b, c), (a, d, e))
     assert compare_digests(joint, {a: (1,), b: (1,), c: (2,), d: (2,)}) == CompareReplicasResponse(

@@ -1,4 +1,4 @@
-"""Whole clusters on real files: what they hold after each crash, read and tell is just what it was to be."""
+"""Simulated clusters on real files, whose contents, reads and events must agree with the simulated disk."""
 
 from contextlib import closing, nullcontext
 from random import Random
@@ -20,12 +20,13 @@ from argosy.testing.sim.real_state_store import RealFileStats
 
 SECONDS = 8.0
 SEED, WORKLOAD = 2, "bank"
-SILENT_SEED = 3  # a journal that lacks something opens here, and only what it gives back tells
-TEARS = 6
+SILENT_SEED = 3  # With this seed, an incomplete log store still opens, so only its contents reveal the bug.
+TORN_WRITES = 6
+LOG_MISMATCH = "the log store of node|the recovered log of group"
 
 
 @pytest.mark.parametrize(("seed", "workload"), [(1, "lists"), (2, "registers"), (SEED, WORKLOAD)])
-def test_real_files_agree_with_what_is_durable(seed, workload, record_totals):
+def test_real_files_agree_with_the_simulated_disk(seed, workload, record_totals):
     simulation = Simulation(seed, workload, SECONDS, files=True)
     simulation.run()
     totals = simulation.totals()
@@ -35,8 +36,8 @@ def test_real_files_agree_with_what_is_durable(seed, workload, record_totals):
     record_totals(totals)
 
 
-def crashes(simulation):
-    """Every node is killed once the clients are at work, and starts again."""
+def with_crashes(simulation):
+    """Schedule one kill and restart of every node, after the clients have started."""
 
     def kill(node):
         if node.up:
@@ -44,92 +45,96 @@ def crashes(simulation):
             node.restart()
 
     def begin():
-        for place, node in enumerate(simulation.cluster.nodes):
-            simulation.world.call_later(1.0 + place, lambda node=node: kill(node))
+        for position, node in enumerate(simulation.cluster.nodes):
+            simulation.world.call_later(1.0 + position, lambda node=node: kill(node))
 
     simulation.world.call_later(5.0, begin)
     return simulation
 
 
-def small(seed=SEED):
-    return crashes(Simulation(seed, WORKLOAD, 4.0, nodes=3, faults=(), files=True))
+def short_run(seed=SEED):
+    return with_crashes(Simulation(seed, WORKLOAD, 4.0, nodes=3, faults=(), files=True))
 
 
-def test_a_seed_has_one_history_whatever_the_files_take():
-    totals = [small().run().totals() for _ in range(2)]
+def test_history_does_not_depend_on_real_io_timing():
+    totals = [short_run().run().totals() for _ in range(2)]
     assert totals[0] == totals[1]
     assert totals[0]["starts"] > 3
 
 
-def test_a_journal_that_drops_the_last_piece_of_a_record_is_noticed(monkeypatch):
+def test_log_store_that_drops_an_entry_run_is_detected(monkeypatch):
     plan = LogIndex._plan_record
 
-    def forgetful(self, number, records):
+    def drop_last_run(self, number, records):
         planned = plan(self, number, records)
         if planned.runs:
             planned.runs.pop()
         return planned
 
-    monkeypatch.setattr(LogIndex, "_plan_record", forgetful)
-    with pytest.raises(Violation, match=r"the journal of node|are torn"):
-        small(SILENT_SEED).run()
+    monkeypatch.setattr(LogIndex, "_plan_record", drop_last_run)
+    with pytest.raises(Violation, match=LOG_MISMATCH):
+        short_run(SILENT_SEED).run()
 
 
-def test_a_journal_that_cuts_too_much_is_noticed(monkeypatch):
+def test_log_store_that_compacts_too_much_is_detected(monkeypatch):
     header = GroupLog.header
 
-    def generous(self, origin):
-        made = header(self, origin)
-        return made._replace(base_index=made.base_index + 1) if self.segments and made.base_index else made
+    def overcompact(self, sequence):
+        original = header(self, sequence)
+        return (
+            original._replace(base_index=original.base_index + 1) if self.segments and original.base_index else original
+        )
 
-    monkeypatch.setattr(GroupLog, "header", generous)
-    with pytest.raises(Violation, match=r"which nobody cut off|the journal of node"):
-        small().run()
+    monkeypatch.setattr(GroupLog, "header", overcompact)
+    with pytest.raises(Violation, match=f"which was never requested|{LOG_MISMATCH}"):
+        short_run().run()
 
 
 @pytest.mark.parametrize("outlives", [False, True])
-def test_a_cut_that_outlives_its_log_is_noticed(outlives, monkeypatch, tmp_path):
-    journal = RealLogStore(
+def test_compaction_that_outlives_its_log_is_detected(outlives, monkeypatch, tmp_path):
+    log_store = RealLogStore(
         1, RaftSafetyChecker(), SimDisk(), lambda *_: None, lambda: 0.0, tmp_path, {}, Random(1), RealFileStats()
     )
-    journal.recover()
+    log_store.recover()
     planned = LogStore._prepare_write
 
-    def planted(self, record):
-        cuts, work = dict(self._compactions), planned(self, record)
-        self._compactions.update(cuts if outlives else {})
+    def keep_compactions(self, record):
+        compactions, work = dict(self._compactions), planned(self, record)
+        self._compactions.update(compactions if outlives else {})
         return work
 
-    monkeypatch.setattr(LogStore, "_prepare_write", planted)
-    journal.compact(7, 5)
-    journal.submit(LogRecord(1, [GroupRecord(7, destroyed=True)]))
-    noticed = pytest.raises(Violation, match="would cut a later log of group 7 at 5") if outlives else nullcontext()
-    with closing(journal._real), noticed:
-        journal._finish_sync()
+    monkeypatch.setattr(LogStore, "_prepare_write", keep_compactions)
+    log_store.compact(7, 5)
+    log_store.submit(LogRecord(1, [GroupRecord(7, destroyed=True)]))
+    expectation = (
+        pytest.raises(Violation, match="would compact a later log of group 7 up to 5") if outlives else nullcontext()
+    )
+    with closing(log_store._real), expectation:
+        log_store._finish_sync()
 
 
-def test_a_state_that_forgets_a_deletion_is_noticed(monkeypatch):
-    monkeypatch.setattr(StateStore, "delete", lambda self, head, tail: None)
-    with pytest.raises(Violation, match="the state of node"):
-        small().run()
+def test_state_store_that_ignores_a_delete_is_detected(monkeypatch):
+    monkeypatch.setattr(StateStore, "delete", lambda self, prefix, suffix: None)
+    with pytest.raises(Violation, match="the state store of node"):
+        short_run().run()
 
 
-def test_a_state_that_tells_more_than_it_has_committed_is_noticed(monkeypatch):
+def test_state_store_that_overstates_its_durable_index_is_detected(monkeypatch):
     on_durable = StateStore._on_durable
 
-    def boastful(self, sequence, events):
+    def overstate(self, sequence, events):
         on_durable(self, sequence, events)
-        for place, event in enumerate(events):
+        for position, event in enumerate(events):
             if type(event) is StateFlushed:
-                events[place] = StateFlushed(tuple((group, index + 1) for group, index in event.applied_indexes))
+                events[position] = StateFlushed(tuple((group, index + 1) for group, index in event.applied_indexes))
 
-    monkeypatch.setattr(StateStore, "_on_durable", boastful)
-    with pytest.raises(Violation, match=r"the state of node \d says Flushed"):
-        small().run()
+    monkeypatch.setattr(StateStore, "_on_durable", overstate)
+    with pytest.raises(Violation, match=r"the state store of node \d reported StateFlushed"):
+        short_run().run()
 
 
 def torn(seed=SEED):
-    """A node is killed again and again, each time with a record on its way to the disk."""
+    """Return a simulation that kills one node repeatedly, each time during the sync of a log record."""
     simulation = Simulation(seed, WORKLOAD, 4.0, nodes=3, faults=(), ranges=1, files=True)
     node, world = simulation.cluster.nodes[0], simulation.world
 
@@ -137,34 +142,34 @@ def torn(seed=SEED):
         if simulation.workload.outcomes and node.log_store._syncing:
             node.crash()
             node.restart()
-        if simulation.cluster.files.counts.torn < TEARS and node.start_count < 10 * TEARS:
+        if simulation.cluster.files.counts.torn < TORN_WRITES and node.start_count < 10 * TORN_WRITES:
             world.call_later(SYNC_SECONDS[0], kill)
 
     world.call_later(0.0, kill)
     return simulation
 
 
-def test_a_write_that_a_crash_tore_is_dropped():
-    assert torn().run().totals()["torn"] == TEARS
+def test_torn_write_is_discarded():
+    assert torn().run().totals()["torn"] == TORN_WRITES
 
 
-def test_a_journal_that_believes_a_torn_write_is_noticed(monkeypatch):
+def test_log_store_that_accepts_a_torn_write_is_detected(monkeypatch):
     monkeypatch.setattr(wal, "crc32", lambda _: 0)
-    with pytest.raises(Violation, match=r"the journal of node|is torn"):
+    with pytest.raises(Violation, match=f"{LOG_MISMATCH}|was reported corrupt"):
         torn().run()
 
 
-def test_a_changed_bit_is_found_at_the_next_start():
-    simulation = small()
-    seen = []
+def test_flipped_bit_is_detected_at_the_next_start():
+    simulation = short_run()
+    outcomes = []
 
-    def rot():
+    def corrupt():
         node = simulation.cluster.nodes[-1]
-        hit = node.corrupt_disk(simulation.world.rng.randrange)
-        node.has_latent_corruption = bool(hit)
+        location = node.corrupt_disk(simulation.world.rng.randrange)
+        node.has_latent_corruption = bool(location)
         node.restart()
-        seen.append((hit, node.dead))
+        outcomes.append((location, node.dead))
 
-    simulation.world.call_later(9.0, rot)
+    simulation.world.call_later(9.0, corrupt)
     simulation.run()
-    assert seen == [(seen[0][0], True)]
+    assert outcomes == [(outcomes[0][0], True)]

@@ -1,7 +1,8 @@
-"""Histories that are good because somebody really did one thing after the other; calls overlap around the instants.
+"""Seeded generators of valid histories for the checker tests.
 
-Owns who makes them, from a seed. What is unknown happened, late or not at all. Read next:
-tests/argosy/testing/checkers/test_generated_histories.py.
+Each history comes from a serial execution, so it is correct by construction. Every call spans the instant at which it
+takes effect, and the calls of different clients overlap. An operation with an unknown outcome takes effect on time,
+late or never.
 """
 
 from collections.abc import Callable, Iterator
@@ -17,39 +18,40 @@ from argosy.testing.checkers.snapshot_invariants import SnapshotRead
 KEYS = tuple(b"%c" % letter for letter in b"abcdef")
 LATE_EFFECT_SECONDS = 5.0
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN
-TimedOperation = tuple[tuple[float, float, Outcome, int], bool]  # the fields of an operation, and whether it happens
+# The common fields of an operation (begin, end, outcome, client), and whether it takes effect.
+TimedOperation = tuple[tuple[float, float, Outcome, int], bool]
 
 
 def timed_operations(
     rng: Random, count: int, clients: int, unknown_probability: float = 0.1
 ) -> Iterator[TimedOperation]:
-    """In the order in which they take effect."""
-    made: list[tuple[float, TimedOperation]] = []
-    free = [0.0] * clients
+    """Return `count` operations and a final read, in the order in which they take effect."""
+    timeline: list[tuple[float, TimedOperation]] = []
+    idle_at = [0.0] * clients
     for number in range(count):
         client = number % clients
-        begin = free[client] + rng.random()
+        begin = idle_at[client] + rng.random()
         instant = begin + rng.random()
-        free[client] = end = instant + rng.random()
+        idle_at[client] = end = instant + rng.random()
         roll = rng.random()
         if roll < unknown_probability:
             takes_effect = rng.random() < 0.5
             late = instant + rng.choice((0.0, LATE_EFFECT_SECONDS * rng.random()))
-            made.append((late, ((begin, end, UNKNOWN, client), takes_effect)))
+            timeline.append((late, ((begin, end, UNKNOWN, client), takes_effect)))
         else:
             outcome = FAILED if roll < 1.5 * unknown_probability else OK
-            made.append((instant, ((begin, end, outcome, client), outcome is OK)))
-    last = max([0.0, *free]) + 2 * LATE_EFFECT_SECONDS
-    return iter([operation for _, operation in sorted(made)] + [((last, last + 1, OK, clients), True)])
+            timeline.append((instant, ((begin, end, outcome, client), outcome is OK)))
+    last = max([0.0, *idle_at]) + 2 * LATE_EFFECT_SECONDS
+    return iter([operation for _, operation in sorted(timeline)] + [((last, last + 1, OK, clients), True)])
 
 
 def is_final_read(operation: TimedOperation, clients: int) -> bool:
-    """The look at everything that ends a history."""
+    """Return whether this is the read of all keys that ends a history."""
     return operation[0][3] == clients
 
 
 def register_history(rng: Random, count: int, clients: int, keys: int = 2) -> list[RegisterOp]:
-    """Reads, writes, deletions, and swaps of what is there."""
+    """Generate reads, writes, deletes and compare-and-swap operations on registers."""
     values: dict[bytes, bytes | None] = dict.fromkeys(KEYS[:keys])
     history = []
     for number, operation in enumerate(timed_operations(rng, count, clients)):
@@ -60,16 +62,16 @@ def register_history(rng: Random, count: int, clients: int, keys: int = 2) -> li
         elif roll < 0.5:
             history.append(RegisterOp(*op_fields, key, observed=values[key] if op_fields[2] is OK else b"nonsense"))
         else:
-            wrote = None if roll < 0.6 else value
-            saw: Any = values[key] if roll > 0.85 else ...
-            history.append(RegisterOp(*op_fields, key, observed=saw, written=wrote))
+            written = None if roll < 0.6 else value
+            observed: Any = values[key] if roll > 0.85 else ...
+            history.append(RegisterOp(*op_fields, key, observed=observed, written=written))
             if takes_effect:
-                values[key] = wrote
+                values[key] = written
     return history
 
 
 def list_append_history(rng: Random, count: int, clients: int) -> list[TxnAttempt]:
-    """Reads, scans and appends of one to three lists; own appends are read, too."""
+    """Generate transactions that read, scan and append to one to three lists. Some read their own appends."""
     values: dict[bytes, tuple[int, ...]] = {}
     history, item = [], 0
     for operation in timed_operations(rng, count, clients):
@@ -77,27 +79,29 @@ def list_append_history(rng: Random, count: int, clients: int) -> list[TxnAttemp
         if is_final_read(operation, clients):
             history.append(TxnAttempt(*op_fields, (ListScan(b"", b"z", tuple(sorted(values.items()))),)))
             continue
-        now, steps = dict(values), []
+        pending, steps = dict(values), []
         if rng.random() < 0.2:
             start, end = sorted((rng.choice(KEYS), rng.choice(KEYS)))
-            steps.append(ListScan(start, end, tuple((key, now[key]) for key in sorted(now) if start <= key < end)))
+            steps.append(
+                ListScan(start, end, tuple((key, pending[key]) for key in sorted(pending) if start <= key < end))
+            )
         for key in rng.sample(KEYS, rng.randint(1, 3)):
             if rng.random() < 0.8:
-                steps.append(ListRead(key, now.get(key, ())))
+                steps.append(ListRead(key, pending.get(key, ())))
             for _ in range(rng.choice((0, 0, 0, 1, 1, 2))):
                 item += 1
-                now[key] = (*now.get(key, ()), item)
+                pending[key] = (*pending.get(key, ()), item)
                 steps.append(ListAppend(key, item))
             if rng.random() < 0.1:
-                steps.append(ListRead(key, now.get(key, ())))
+                steps.append(ListRead(key, pending.get(key, ())))
         history.append(TxnAttempt(*op_fields, tuple(steps)))
         if takes_effect:
-            values = now
+            values = pending
     return history
 
 
 def set_history(rng: Random, count: int, clients: int) -> list[SetAdd | SetRead]:
-    """Adds and reads of one set."""
+    """Generate adds and reads of one set."""
     elements: set[int] = set()
     history: list[SetAdd | SetRead] = []
     for number, operation in enumerate(timed_operations(rng, count, clients)):
@@ -111,7 +115,7 @@ def set_history(rng: Random, count: int, clients: int) -> list[SetAdd | SetRead]
 
 
 def counter_history(rng: Random, count: int, clients: int) -> list[CounterIncrement | CounterRead]:
-    """Steps and reads of one counter."""
+    """Generate increments and reads of one counter."""
     value = 0
     history: list[CounterIncrement | CounterRead] = []
     for operation in timed_operations(rng, count, clients):
@@ -126,7 +130,7 @@ def counter_history(rng: Random, count: int, clients: int) -> list[CounterIncrem
 
 
 def bank_history(rng: Random, count: int, clients: int) -> list[SnapshotRead]:
-    """Of a bank with 10 on each account, at first."""
+    """Generate snapshot reads of a bank whose accounts start with a balance of 10."""
     rows = dict.fromkeys(KEYS, 10)
     history = []
     for op_fields, _ in timed_operations(rng, count, clients):
@@ -143,5 +147,5 @@ GENERATORS: dict[str, Callable[[Random, int, int], list[Any]]] = {
     "lists": list_append_history,
     "sets": set_history,
     "counters": counter_history,
-    "looks": bank_history,
+    "bank": bank_history,
 }

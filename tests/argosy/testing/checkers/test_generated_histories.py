@@ -1,4 +1,4 @@
-"""Histories of a really serial execution pass whatever overlaps; with one thing changed that nobody could see, not."""
+"""Property tests of the checkers: a serial execution passes however its calls overlap, and one anomaly fails it."""
 
 from dataclasses import replace
 from random import Random
@@ -20,14 +20,14 @@ CHECKERS = {
     "lists": SerializabilityChecker,
     "sets": SetChecker,
     "counters": CounterChecker,
-    "looks": lambda: BankChecker(history_generators.KEYS, 10 * len(history_generators.KEYS)),
+    "bank": lambda: BankChecker(history_generators.KEYS, 10 * len(history_generators.KEYS)),
 }
 
 
-def made(test):
-    """Run it on histories of many seeds, lengths and numbers of clients; no example has a time to keep."""
-    given_them = given(seed=st.integers(0, 2**32), count=st.integers(5, 60), clients=st.integers(1, 8))
-    return settings(max_examples=60, deadline=None, suppress_health_check=list(HealthCheck))(given_them(test))
+def for_many_histories(test):
+    """Run the test with many seeds, history lengths and client counts, and without a Hypothesis deadline."""
+    with_examples = given(seed=st.integers(0, 2**32), count=st.integers(5, 60), clients=st.integers(1, 8))
+    return settings(max_examples=60, deadline=None, suppress_health_check=list(HealthCheck))(with_examples(test))
 
 
 def check(name, history):
@@ -37,38 +37,38 @@ def check(name, history):
     checker.check()
 
 
-def chosen(chance, rows):
+def pick(rng, rows):
     assume(rows)
-    return chance.choice(rows)
+    return rng.choice(rows)
 
 
-def exchanged(history, old, new):
+def substitute(history, old, new):
     return [new if each is old else each for each in history]
 
 
 @pytest.mark.parametrize("name", CHECKERS)
-@made
-def test_what_was_done_one_after_the_other_passes(name, seed, count, clients):
-    chance = Random(seed)
-    history = history_generators.GENERATORS[name](chance, count, clients)
-    chance.shuffle(history)
+@for_many_histories
+def test_serial_execution_passes(name, seed, count, clients):
+    rng = Random(seed)
+    history = history_generators.GENERATORS[name](rng, count, clients)
+    rng.shuffle(history)
     check(name, history)
 
 
-@made
-def test_one_stale_read_of_a_register_is_found(seed, count, clients):
-    chance = Random(seed)
-    history = history_generators.register_history(chance, count, clients)
-    read = chosen(chance, [each for each in history if each.written is ... and each.outcome is OK])
+@for_many_histories
+def test_stale_register_read_is_detected(seed, count, clients):
+    rng = Random(seed)
+    history = history_generators.register_history(rng, count, clients)
+    read = pick(rng, [each for each in history if each.written is ... and each.outcome is OK])
     writes = [each for each in history if each.key == read.key and each.written is not ... and each.outcome is OK]
-    later = chosen(chance, [each for each in writes if each.end < read.begin])
-    former = chosen(chance, [each for each in writes if each.end < later.begin and each.written is not None])
+    later = pick(rng, [each for each in writes if each.end < read.begin])
+    earlier = pick(rng, [each for each in writes if each.end < later.begin and each.written is not None])
     with pytest.raises(Violation, match="not linearizable"):
-        check("registers", exchanged(history, read, replace(read, observed=former.written)))
+        check("registers", substitute(history, read, replace(read, observed=earlier.written)))
 
 
-def reads_of(history):
-    """Reads with items, of attempts that did nothing before to that list."""
+def first_reads(history):
+    """Yield the non-empty reads of committed attempts that are the attempt's first access to that list."""
     for attempt in history:
         for step in attempt.steps if attempt.outcome is OK else ():
             first = next(
@@ -79,7 +79,7 @@ def reads_of(history):
 
 
 def with_items(history, attempt, read, items):
-    """Every read of that list by that attempt is changed alike, so that it agrees with itself."""
+    """Make `read` return `items`. The attempt's later reads of that list change too, so that it stays consistent."""
     missing = len(read.items) - len(items)
     steps = tuple(
         ListRead(step.key, items + step.items[len(items) + missing :])
@@ -87,83 +87,88 @@ def with_items(history, attempt, read, items):
         else step
         for step in attempt.steps
     )
-    return exchanged(history, attempt, TxnAttempt(attempt.begin, attempt.end, attempt.outcome, attempt.client, steps))
+    return substitute(history, attempt, TxnAttempt(attempt.begin, attempt.end, attempt.outcome, attempt.client, steps))
 
 
-@made
-def test_one_stale_read_of_a_list_is_found(seed, count, clients):
-    chance = Random(seed)
-    history = history_generators.list_append_history(chance, count, clients)
+@for_many_histories
+def test_stale_list_read_is_detected(seed, count, clients):
+    rng = Random(seed)
+    history = history_generators.list_append_history(rng, count, clients)
     appended = {step.item: each for each in history for step in each.steps if isinstance(step, ListAppend)}
-    stale = [(each, read) for each, read in reads_of(history) if appended[read.items[-1]].effective_end < each.begin]
-    attempt, read = chosen(chance, stale)
+    stale = [(each, read) for each, read in first_reads(history) if appended[read.items[-1]].effective_end < each.begin]
+    attempt, read = pick(rng, stale)
     with pytest.raises(Violation):
         check("lists", with_items(history, attempt, read, read.items[:-1]))
 
 
-@made
-def test_two_swapped_items_of_a_list_are_found(seed, count, clients):
-    chance = Random(seed)
-    history = history_generators.list_append_history(chance, count, clients)
-    attempt, read = chosen(chance, [row for row in reads_of(history) if len(row[1].items) > 1])
-    place = chance.randrange(len(read.items) - 1)
+@for_many_histories
+def test_swapped_list_items_are_detected(seed, count, clients):
+    rng = Random(seed)
+    history = history_generators.list_append_history(rng, count, clients)
+    attempt, read = pick(rng, [row for row in first_reads(history) if len(row[1].items) > 1])
+    position = rng.randrange(len(read.items) - 1)
     items = list(read.items)
-    items[place], items[place + 1] = items[place + 1], items[place]
+    items[position], items[position + 1] = items[position + 1], items[position]
     with pytest.raises(Violation, match="incompatible orders"):
         check("lists", with_items(history, attempt, read, tuple(items)))
 
 
-@made
-def test_two_transactions_in_swapped_order_are_found(seed, count, clients):
-    """Everybody sees them so; only real time tells."""
-    chance = Random(seed)
-    history = history_generators.list_append_history(chance, count, clients)
+@for_many_histories
+def test_transactions_swapped_in_real_time_are_detected(seed, count, clients):
+    """All reads agree on the order, so only the real-time constraint reveals the anomaly."""
+    rng = Random(seed)
+    history = history_generators.list_append_history(rng, count, clients)
     attempts = [each for each in history if each.outcome is OK]
-    pairs = [(one, two) for one in attempts for two in attempts if one.end < two.begin and appends_before(one, two)]
-    former, later = chosen(chance, pairs)
-    moved = exchanged(history, former, replace(former, begin=later.begin, end=later.end, client=98))
-    moved = exchanged(moved, later, replace(later, begin=former.begin, end=former.end, client=99))
+    pairs = [
+        (first_txn, second_txn)
+        for first_txn in attempts
+        for second_txn in attempts
+        if first_txn.end < second_txn.begin and appends_before(first_txn, second_txn)
+    ]
+    earlier, later = pick(rng, pairs)
+    moved = substitute(history, earlier, replace(earlier, begin=later.begin, end=later.end, client=98))
+    moved = substitute(moved, later, replace(later, begin=earlier.begin, end=earlier.end, client=99))
     with pytest.raises(Violation):
         check("lists", moved)
 
 
-def appends_before(one, two):
-    """Has the first one appended to a list that the other one touches?"""
-    keys = {step.key for step in one.steps if isinstance(step, ListAppend)}
-    return any(isinstance(step, ListRead | ListAppend) and step.key in keys for step in two.steps)
+def appends_before(first_txn, second_txn):
+    """Return whether the first transaction appends to a list that the second one reads or appends to."""
+    keys = {step.key for step in first_txn.steps if isinstance(step, ListAppend)}
+    return any(isinstance(step, ListRead | ListAppend) and step.key in keys for step in second_txn.steps)
 
 
-@made
-def test_one_lost_element_of_a_set_is_found(seed, count, clients):
-    chance = Random(seed)
-    history = history_generators.set_history(chance, count, clients)
-    stands = {each.element: each.effective_end for each in history if not isinstance(each, SetRead)}
+@for_many_histories
+def test_lost_set_element_is_detected(seed, count, clients):
+    rng = Random(seed)
+    history = history_generators.set_history(rng, count, clients)
+    visible_since = {each.element: each.effective_end for each in history if not isinstance(each, SetRead)}
     reads = [each for each in history if isinstance(each, SetRead) and each.outcome is OK]
-    read, element = chosen(
-        chance, [(read, each) for read in reads for each in sorted(read.elements) if stands[each] < read.begin]
+    read, element = pick(
+        rng, [(read, each) for read in reads for each in sorted(read.elements) if visible_since[each] < read.begin]
     )
     with pytest.raises(Violation, match="was lost"):
-        check("sets", exchanged(history, read, replace(read, elements=read.elements - {element})))
+        check("sets", substitute(history, read, replace(read, elements=read.elements - {element})))
 
 
-@made
-def test_one_lost_step_of_a_counter_is_found(seed, count, clients):
-    chance = Random(seed)
-    history = history_generators.counter_history(chance, count, clients)
-    count_up = [each for each in history if isinstance(each, CounterIncrement)]
+@for_many_histories
+def test_lost_counter_increment_is_detected(seed, count, clients):
+    rng = Random(seed)
+    history = history_generators.counter_history(rng, count, clients)
+    increments = [each for each in history if isinstance(each, CounterIncrement)]
     reads = [each for each in history if isinstance(each, CounterRead) and each.outcome is OK]
-    read = chosen(chance, reads)
-    stands = sum(each.amount for each in count_up if each.effective_end < read.begin)
-    assume(stands)
+    read = pick(rng, reads)
+    minimum = sum(each.amount for each in increments if each.effective_end < read.begin)
+    assume(minimum)
     with pytest.raises(Violation):
-        check("counters", exchanged(history, read, replace(read, value=stands - 1)))
+        check("counters", substitute(history, read, replace(read, value=minimum - 1)))
 
 
-@made
-def test_one_account_that_is_off_by_one_is_found(seed, count, clients):
-    chance = Random(seed)
-    history = history_generators.bank_history(chance, count, clients)
-    look = chosen(chance, [each for each in history if each.outcome is OK])
-    (key, value), *rest = look.rows
-    with pytest.raises(Violation, match="the accounts hold"):
-        check("looks", exchanged(history, look, replace(look, rows=((key, b"%d" % (int(value) + 1)), *rest))))
+@for_many_histories
+def test_balance_off_by_one_is_detected(seed, count, clients):
+    rng = Random(seed)
+    history = history_generators.bank_history(rng, count, clients)
+    read = pick(rng, [each for each in history if each.outcome is OK])
+    (key, value), *rest = read.rows
+    with pytest.raises(Violation, match="the balances sum to"):
+        check("bank", substitute(history, read, replace(read, rows=((key, b"%d" % (int(value) + 1)), *rest))))

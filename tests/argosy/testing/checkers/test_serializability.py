@@ -1,4 +1,4 @@
-"""Every anomaly by its name: the least history that shows it, and what the checker calls it."""
+"""Tests of the serializability checker: a minimal history for each anomaly, and the name reported for it."""
 
 from itertools import count
 
@@ -7,26 +7,26 @@ import pytest
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt
 
-OTHERS = count(100)  # clients who do one thing only
+CLIENT_IDS = count(100)  # ids for clients that run a single transaction
 
 
 def attempt(
     begin: float, end: float, text: str, client: int | None = None, outcome: Outcome = Outcome.OK
 ) -> TxnAttempt:
-    """`x=1,2` reads, `x+3` appends, `a..z(x=1,2;y=3)` scans."""
+    """Parse a transaction: `x=1,2` is a read, `x+3` an append, and `a..z(x=1,2;y=3)` a scan."""
     steps = []
     for word in text.split():
         if ".." in word:
             span, _, rows = word.rstrip(")").partition("(")
             start, end_key = span.split("..")
-            found = tuple((row.partition("=")[0].encode(), items(row)) for row in rows.split(";") if row)
-            steps.append(ListScan(start.encode(), end_key.encode(), found))
+            scanned = tuple((row.partition("=")[0].encode(), items(row)) for row in rows.split(";") if row)
+            steps.append(ListScan(start.encode(), end_key.encode(), scanned))
         elif "=" in word:
             steps.append(ListRead(word.partition("=")[0].encode(), items(word)))
         else:
             key, _, item = word.partition("+")
             steps.append(ListAppend(key.encode(), int(item)))
-    return TxnAttempt(begin, end, outcome, next(OTHERS) if client is None else client, tuple(steps))
+    return TxnAttempt(begin, end, outcome, next(CLIENT_IDS) if client is None else client, tuple(steps))
 
 
 def items(text: str) -> tuple[int, ...]:
@@ -42,59 +42,61 @@ def failed(begin: float, end: float, text: str) -> TxnAttempt:
 
 
 def check(history: list[TxnAttempt]) -> None:
-    serial = SerializabilityChecker()
+    checker = SerializabilityChecker()
     for each in history:
-        serial.record(each)
-    serial.check()
+        checker.record(each)
+    checker.check()
 
 
 GOOD = {
-    "nothing": [],
-    "one after the other": [
+    "empty history": [],
+    "sequential transactions": [
         attempt(0, 1, "x= x+1"), attempt(2, 3, "x=1 x+2 y+3"), attempt(4, 5, "x=1,2 y=3"),
     ],
-    "two at once, in either order": [
+    "two concurrent transactions, in either order": [
         attempt(0, 9, "x= y+1"), attempt(0, 9, "x+2"), attempt(10, 11, "x=2 y=1"),
     ],
-    "a reader at once with a writer": [attempt(0, 9, "x+1"), attempt(1, 2, "x="), attempt(10, 11, "x=1")],
+    "a reader concurrent with a writer": [attempt(0, 9, "x+1"), attempt(1, 2, "x="), attempt(10, 11, "x=1")],
     "own appends are seen": [attempt(0, 1, "x= x+1 x+2 x=1,2"), attempt(2, 3, "x=1,2")],
-    "an unknown one that happened late": [
+    "an unknown attempt that commits late": [
         unknown(0, 1, "x+1 y+2"), attempt(2, 3, "x="), attempt(4, 5, "x=1 y=2"),
     ],
-    "an unknown one that did not happen": [unknown(0, 1, "x+1"), attempt(4, 5, "x=")],
-    "an unknown one whose reads do not fit, and which did not happen": [
+    "an unknown attempt that does not commit": [unknown(0, 1, "x+1"), attempt(4, 5, "x=")],
+    "an unknown attempt with stale reads that does not commit": [
         attempt(0, 1, "x+1"), unknown(2, 3, "x= x+2"), attempt(4, 5, "x=1"),
     ],
-    "an unknown one that only an unknown one saw": [
+    "an unknown attempt seen only by another unknown attempt": [
         unknown(0, 1, "x+1"), unknown(2, 3, "x=1 y+2"), attempt(4, 5, "y=2"),
     ],
-    "a failed one that nobody saw": [failed(0, 1, "x+1"), attempt(2, 3, "x=")],
-    "a failed one that saw what it should not": [
+    "a failed attempt that is never seen": [failed(0, 1, "x+1"), attempt(2, 3, "x=")],
+    "a failed attempt with a stale read": [
         attempt(0, 1, "x+1"), failed(2, 3, "x= y+5"), attempt(4, 5, "x=1 y="),
     ],
     "a scan that covers half of the keys": [
         attempt(0, 1, "x+1 y+2"), attempt(2, 3, "a..y(x=1)"), attempt(4, 5, "x=1 y=2"),
     ],
-    "nobody reads what was appended last": [attempt(0, 1, "x= x+1"), attempt(2, 3, "x=1"), attempt(4, 5, "x+2")],
+    "the last append is never read": [attempt(0, 1, "x= x+1"), attempt(2, 3, "x=1"), attempt(4, 5, "x+2")],
 }  # fmt: skip
 
 BAD = {
-    # one transaction or one list shows it
-    "garbage: nobody appended 7 to x": [attempt(0, 1, "x=7")],
+    # Anomalies within one transaction or one list.
+    "garbage read: no transaction appended 7 to x": [attempt(0, 1, "x=7")],
     "duplicate: x holds 1 more than once": [attempt(0, 1, "x+1"), attempt(2, 3, "x=1,1")],
     "incompatible orders of x": [
         attempt(0, 9, "x+1"), attempt(0, 9, "x+2"), attempt(0, 9, "x=2"), attempt(10, 11, "x=1,2"),
     ],
-    "lost append: 1 is not in x": [attempt(0, 1, "x+1"), attempt(2, 3, "x=")],
-    "lost append: 2 is not in x": [attempt(0, 1, "x+1"), attempt(0, 1, "x+2"), attempt(2, 3, "x=1")],
-    "internal: it does not see its own appends to x": [attempt(0, 1, "x= x+1 x="), attempt(2, 3, "x=1")],
-    "internal: it read two states of x": [attempt(0, 9, "x= y= x=1"), attempt(0, 1, "x+1")],
+    "lost append: 1 is missing from a later read of x": [attempt(0, 1, "x+1"), attempt(2, 3, "x=")],
+    "lost append: 2 is missing from a later read of x": [
+        attempt(0, 1, "x+1"), attempt(0, 1, "x+2"), attempt(2, 3, "x=1"),
+    ],
+    "internal: a transaction does not see its own appends to x": [attempt(0, 1, "x= x+1 x="), attempt(2, 3, "x=1")],
+    "internal: a transaction read two different states of x": [attempt(0, 9, "x= y= x=1"), attempt(0, 1, "x+1")],
     r"G1a \(aborted read\)": [failed(0, 1, "x+1"), attempt(2, 3, "x=1")],
-    r"G1a \(aborted read\): 2 in x": [  # below what others appended
+    r"G1a \(aborted read\): 2 in x": [  # followed by a committed append
         attempt(0, 1, "x+1"), failed(0, 1, "x+2"), attempt(2, 3, "x+3"), attempt(4, 5, "x=1,2,3"),
     ],
     r"G1b \(intermediate read\)": [attempt(0, 9, "x+1 x+2"), attempt(1, 8, "x=1"), attempt(10, 11, "x=1,2")],
-    # circles
+    # Dependency cycles.
     "G0: ": [attempt(0, 9, "x+1 y+2"), attempt(0, 9, "x+3 y+4"), attempt(10, 11, "x=1,3 y=4,2")],
     "G1c: ": [attempt(0, 9, "x+1 y=2"), attempt(0, 9, "y+2 x=1"), attempt(10, 11, "x=1 y=2")],
     r"G-single \(lost update\)": [
@@ -103,10 +105,11 @@ BAD = {
     r"G-single \(read skew\)": [
         attempt(0, 9, "x= y=2"), attempt(0, 9, "x+1 y+2"), attempt(10, 11, "x=1 y=2"),
     ],
-    r"G-single \(read skew\): no order explains these 2": [  # half of a transaction, of unknown outcome
+    # A read sees half of a transaction whose outcome is unknown.
+    r"G-single \(read skew\): these 2 transactions have no valid serial order": [
         unknown(0, 1, "x+1 y+2"), attempt(2, 3, "x=1 y="),
     ],
-    r"G-single \(read skew\): no order explains these 3": [
+    r"G-single \(read skew\): these 3 transactions have no valid serial order": [
         attempt(0, 9, "x= z=3"), attempt(0, 9, "x+1 y+2"), attempt(0, 9, "y=2 z+3"), attempt(10, 11, "x=1 y=2 z=3"),
     ],
     r"G2-item \(write skew\)": [
@@ -116,10 +119,10 @@ BAD = {
         attempt(0, 9, "x+1"), attempt(0, 9, "y+2"), attempt(0, 9, "x=1 y="), attempt(0, 9, "x= y=2"),
         attempt(10, 11, "x=1 y=2"),
     ],
-    r"G2 \(write skew\)": [  # phantoms: each scans past the row that the other one adds
+    r"G2 \(write skew\)": [  # phantoms: each scan misses the row that the other transaction adds
         attempt(0, 9, "a..z() x+1"), attempt(0, 9, "a..z() y+2"), attempt(10, 11, "x=1 y=2"),
     ],
-    # the order of a client's own transactions closes the circle
+    # Cycles that are closed by the order of one client's transactions.
     "G0-process": [attempt(0, 5, "x+1", 1), attempt(5, 9, "x+2", 1), attempt(10, 11, "x=2,1")],
     "G1c-process": [attempt(0, 5, "x=1", 1), attempt(5, 9, "x+1", 1)],
     r"G-single-process \(stale read\)": [
@@ -129,13 +132,14 @@ BAD = {
         attempt(0, 5, "x+1", 1), attempt(5, 9, "y=", 1), attempt(0, 5, "y+2", 2), attempt(5, 9, "x=", 2),
         attempt(5, 11, "x=1 y=2"),
     ],
-    # real time closes the circle
+    # Cycles that are closed by real-time order.
     "G0-realtime": [attempt(0, 1, "x+1"), attempt(2, 3, "x+2"), attempt(4, 5, "x=2,1")],
     "G1c-realtime": [attempt(0, 1, "x=1"), attempt(2, 3, "x+1")],
     r"G-single-realtime \(stale read\)": [
         attempt(0, 1, "x+1"), attempt(2, 3, "x="), attempt(2, 5, "x=1"),
     ],
-    r"G-single-realtime \(stale read\): no order explains these 3": [  # the writer is on its way all the time
+    # The writer overlaps both of the reads that disagree.
+    r"G-single-realtime \(stale read\): these 3 transactions have no valid serial order": [
         attempt(0, 19, "x+1"), attempt(1, 5, "x=1"), attempt(6, 9, "x="), attempt(20, 21, "x=1"),
     ],
     r"G2-item-realtime \(write skew\)": [
@@ -145,28 +149,28 @@ BAD = {
 
 
 @pytest.mark.parametrize("name", GOOD)
-def test_a_strictly_serializable_history_passes(name):
+def test_strictly_serializable_history_passes(name):
     check(GOOD[name])
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_each_anomaly_is_found_and_named(name):
+def test_each_anomaly_is_detected_and_named(name):
     with pytest.raises(Violation, match=f"^{name}"):
         check(BAD[name])
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_the_name_does_not_depend_on_the_order_of_the_records(name):
+def test_anomaly_name_does_not_depend_on_record_order(name):
     with pytest.raises(Violation, match=f"^{name}"):
         check(BAD[name][::-1])
 
 
-def test_a_report_shows_who_did_what_when_and_why_it_cannot_be():
+def test_report_lists_the_transactions_and_edges_of_a_cycle():
     history = [attempt(0, 9, "x= y=2", 1), attempt(1, 8, "x+1 y+2", 2), attempt(10, 11, "x=1 y=2", 3)]
     with pytest.raises(Violation) as caught:
         check(history)
     assert str(caught.value) == (
-        "G-single (read skew): no order explains these 2 transactions\n"
+        "G-single (read skew): these 2 transactions have no valid serial order\n"
         "  T0 = c1 [0.0000, 9.0000] read x=[], read y=[2]\n"
         "  T1 = c2 [1.0000, 8.0000] appended x+1, appended y+2\n"
         "  T0 → T1 rw: T0 read x without 1, which T1 appended\n"
@@ -174,7 +178,7 @@ def test_a_report_shows_who_did_what_when_and_why_it_cannot_be():
     )
 
 
-def test_time_is_told_as_one_edge_however_many_others_lie_between():
+def test_real_time_order_is_reported_as_one_edge():
     others = [attempt(6 + number, 6.5 + number, f"z{number}+{100 + number}") for number in range(20)]
     history = [attempt(0, 39, "x+1"), attempt(1, 5, "x=1"), *others, attempt(30, 31, "x="), attempt(40, 41, "x=1")]
     with pytest.raises(Violation, match="stale read") as caught:
@@ -186,7 +190,7 @@ def test_time_is_told_as_one_edge_however_many_others_lie_between():
     ]
 
 
-def test_a_circle_that_needs_no_time_is_told_rather_than_one_that_does():
+def test_cycle_without_real_time_edges_is_preferred():
     stale = [attempt(20, 21, "z+8"), attempt(22, 23, "z="), attempt(22, 25, "z=8")]
     with pytest.raises(Violation, match="write skew"):
         check([*stale, *BAD[r"G2-item \(write skew\)"]])

@@ -1,4 +1,4 @@
-"""The checkers of `sql`: tables that disagree with their log, entries without rows, queries that answer otherwise."""
+"""Tests of the `sql` workload's checkers: the ledger, index consistency and expected query results."""
 
 import pytest
 
@@ -28,65 +28,80 @@ LOGGED = ((7, 0, 1, 10, None), (8, 2, 1, 5, 3))
 SPENT = (9, 1, 0, 10)
 
 
-def sent(number, outcome=OK, begin=0.0):
-    return SetAdd(begin, begin + 1, outcome, 1, TRANSFER_SET, number)
+def transfer(ident, outcome=OK, begin=0.0):
+    return SetAdd(begin, begin + 1, outcome, 1, TRANSFER_SET, ident)
 
 
-def seen(accounts=ACCOUNTS, log=LOGGED, archive=(), outcome=OK):
+def ledger_read(accounts=ACCOUNTS, log=LOGGED, archive=(), outcome=OK):
     return LedgerRead(5.0, 6.0, outcome, 2, accounts, log, archive)
 
 
-def checked(*history):
-    books = LedgerChecker(3, 100)
+def check(*history):
+    checker = LedgerChecker(3, 100)
     for each in history:
-        books.record(each)
-    books.check()
+        checker.record(each)
+    checker.check()
 
 
 @pytest.mark.parametrize(
     "history",
     [
-        [seen([(0, 100, 0), (1, 100, 0), (2, 100, 0)], [])],
-        [sent(7), sent(8), seen()],
-        [sent(7), sent(8, UNKNOWN), seen()],
-        [sent(7), sent(8), sent(9, UNKNOWN), seen()],
-        [sent(7), sent(8), sent(9, FAILED), seen()],
-        [sent(7), sent(8), seen(log=LOGGED[1:], archive=[(-7, 0, 1, 10)])],
-        [sent(7), sent(8), seen([], outcome=FAILED), seen()],
+        [ledger_read([(0, 100, 0), (1, 100, 0), (2, 100, 0)], [])],
+        [transfer(7), transfer(8), ledger_read()],
+        [transfer(7), transfer(8, UNKNOWN), ledger_read()],
+        [transfer(7), transfer(8), transfer(9, UNKNOWN), ledger_read()],
+        [transfer(7), transfer(8), transfer(9, FAILED), ledger_read()],
+        [transfer(7), transfer(8), ledger_read(log=LOGGED[1:], archive=[(-7, 0, 1, 10)])],
+        [transfer(7), transfer(8), ledger_read([], outcome=FAILED), ledger_read()],
     ],
 )
-def test_good_books(history):
-    checked(*history)
+def test_consistent_ledger_passes(history):
+    check(*history)
 
 
 @pytest.mark.parametrize(
-    ("history", "said"),
+    ("history", "message"),
     [
-        ([], "nobody saw"),
-        ([seen(outcome=FAILED)], "nobody saw"),
-        ([sent(7), sent(8), seen(ACCOUNTS[:2])], "there are 2 accounts, not 3"),
-        ([sent(7), sent(8), seen([*ACCOUNTS[:2], (2, 96, 1)])], "account 2 holds 96, its transfers leave 95"),
-        ([sent(7), sent(8), seen([*ACCOUNTS[:2], (2, 95, 2)])], "account 2 has counted 2 transfers, 1 are written"),
-        ([sent(7), sent(8), seen(archive=[(-8, 2, 1, 5)])], r"transfers \[8\] stand twice"),
-        ([sent(7), sent(8), seen(log=[(*LOGGED[0][:4], 3), LOGGED[1]])], r"seats \[3\] are taken twice"),
-        ([sent(7), sent(8), sent(9), seen()], "9 was lost"),
-        ([sent(7), sent(8, FAILED), seen()], "8 was read, but never added"),
-        ([sent(7), sent(8, UNKNOWN, begin=7.0), seen()], "8 was read, but never added"),
-        ([sent(7), seen()], "nobody added 8"),
-        ([sent(7), sent(8), seen(), LedgerError(1.0, 2.0, OK, 1, "something else")], "something else"),
-        ([seen([(0, 0, 1), (1, 310, 0), (2, -10, 1)], [(7, 0, 1, 100, None), (8, 2, 1, 110, None)])], "holds -10"),
+        ([], "no read of all tables succeeded"),
+        ([ledger_read(outcome=FAILED)], "no read of all tables succeeded"),
+        ([transfer(7), transfer(8), ledger_read(ACCOUNTS[:2])], "found 2 accounts, expected 3"),
+        (
+            [transfer(7), transfer(8), ledger_read([*ACCOUNTS[:2], (2, 96, 1)])],
+            "account 2 has balance 96, but its transfers give 95",
+        ),
+        (
+            [transfer(7), transfer(8), ledger_read([*ACCOUNTS[:2], (2, 95, 2)])],
+            "account 2 counts 2 transfers, but 1 are recorded",
+        ),
+        ([transfer(7), transfer(8), ledger_read(archive=[(-8, 2, 1, 5)])], r"transfers \[8\] appear more than once"),
+        (
+            [transfer(7), transfer(8), ledger_read(log=[(*LOGGED[0][:4], 3), LOGGED[1]])],
+            r"seats \[3\] appear more than once",
+        ),
+        ([transfer(7), transfer(8), transfer(9), ledger_read()], "9 was lost"),
+        ([transfer(7), transfer(8, FAILED), ledger_read()], "8 was read, but its add had failed or not yet begun"),
+        (
+            [transfer(7), transfer(8, UNKNOWN, begin=7.0), ledger_read()],
+            "8 was read, but its add had failed or not yet begun",
+        ),
+        ([transfer(7), ledger_read()], "no operation added 8"),
+        ([transfer(7), transfer(8), ledger_read(), LedgerError(1.0, 2.0, OK, 1, "something else")], "something else"),
+        (
+            [ledger_read([(0, 0, 1), (1, 310, 0), (2, -10, 1)], [(7, 0, 1, 100, None), (8, 2, 1, 110, None)])],
+            "has balance -10",
+        ),
     ],
 )
-def test_bad_books(history, said):
-    with pytest.raises(Violation, match=said):
-        checked(*history)
+def test_inconsistent_ledger_fails(history, message):
+    with pytest.raises(Violation, match=message):
+        check(*history)
 
 
-def test_answers_by_hand_are_those_of_the_queries():
-    """On a few rows; each question must tell them from the same with one row changed."""
+def test_checked_queries_compute_the_expected_rows():
+    """Each query must also reject a result with a missing row and, if it is ordered, with reversed rows."""
     accounts = [(0, 1, 90, 1), (1, 1, 125, 0), (2, 2, 85, 1)]
-    found = TableSnapshot(accounts, [*LOGGED, (11, 1, 1, 12, None)], [(12, 1, 1, 7), SPENT], 1)
-    assert [list(each.expected_rows(found)) for each in CHECKED_QUERIES] == [
+    snapshot = TableSnapshot(accounts, [*LOGGED, (11, 1, 1, 12, None)], [(12, 1, 1, 7), SPENT], 1)
+    assert [list(each.expected_rows(snapshot)) for each in CHECKED_QUERIES] == [
         [(85,), (90,), (125,)],
         [(1, 2, 90), (2, 1, 85)],
         [(0,), (1,)],
@@ -99,15 +114,15 @@ def test_answers_by_hand_are_those_of_the_queries():
         [(12,), (9,)],
     ]
     for each in CHECKED_QUERIES:
-        rows = list(each.expected_rows(found))
-        assert each.matches(rows, found)
-        assert each.matches(rows[::-1], found) is (not each.ordered or len(rows) == 1)
-        assert not each.matches(rows[1:], found)
+        rows = list(each.expected_rows(snapshot))
+        assert each.matches(rows, snapshot)
+        assert each.matches(rows[::-1], snapshot) is (not each.ordered or len(rows) == 1)
+        assert not each.matches(rows[1:], snapshot)
 
 
 @pytest.fixture
 def run(tmp_path):
-    """A table of three rows with two indexes; another was dropped."""
+    """Yield a session with a table of three rows, two indexes and one dropped index."""
     with open_session(tmp_path / "node") as session:
         session("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER, b INTEGER UNIQUE)")
         session("INSERT INTO t VALUES (1, 10, 1), (2, 10, NULL), (3, 30, 3)")
@@ -117,7 +132,7 @@ def run(tmp_path):
         yield session
 
 
-def trouble(run):
+def keyspace_error(run):
     return run._run(run.engine.database.run(sql_indexes.find_keyspace_error))
 
 
@@ -127,35 +142,35 @@ def table(run):
 
 
 @pytest.mark.parametrize(("index", "count"), [("t_b_key", 3), ("i", 3)])
-def test_an_entry_that_is_missing_changed_or_too_many_is_told(run, index, count):
-    assert trouble(run) == ""
-    database, described = run.engine.database, table(run)
-    (number,) = (each.id for each in described.indexes if each.name == index)
-    prefix = index_prefix(described.id, number)
+def test_missing_wrong_or_dangling_index_entry_is_reported(run, index, count):
+    assert keyspace_error(run) == ""
+    database, descriptor = run.engine.database, table(run)
+    (ident,) = (each.id for each in descriptor.indexes if each.name == index)
+    prefix = index_prefix(descriptor.id, ident)
     (key, value), *others = run._run(database.scan(prefix, prefix_end(prefix)))
     assert len(others) == count - 1
     run._run(database.delete(key))
-    assert f"index {index}, which is ready, lacks 1 entries of 3 rows" in trouble(run)
+    assert f"index {index}, which is ready, is missing 1 entries for 3 rows" in keyspace_error(run)
     run._run(database.put(key, others[-1][1]))
-    assert f"index {index}, which is ready, holds 1 entries without their rows" in trouble(run)
+    assert f"index {index}, which is ready, has 1 entries without a matching row" in keyspace_error(run)
     run._run(database.put(key, value))
-    assert trouble(run) == ""
-    row = index_prefix(described.id, PRIMARY_INDEX_ID) + encode_tuple((1,))
+    assert keyspace_error(run) == ""
+    row = index_prefix(descriptor.id, PRIMARY_INDEX_ID) + encode_tuple((1,))
     run._run(database.delete(row))
-    assert "holds 1 entries without their rows" in trouble(run)
+    assert "has 1 entries without a matching row" in keyspace_error(run)
 
 
-def test_keys_that_nobody_knows_of_are_told(run):
-    database, described = run.engine.database, table(run)
-    left = index_prefix(described.id, described.next_index_id)
-    run._run(database.put(left + b"\x21\x05", b"row"))
-    assert trouble(run) == f"nobody knows of 1 keys: {(left + bytes([0x21, 5])).hex(' ')}"
+def test_orphaned_keys_are_reported(run):
+    database, descriptor = run.engine.database, table(run)
+    orphan_prefix = index_prefix(descriptor.id, descriptor.next_index_id)
+    run._run(database.put(orphan_prefix + b"\x21\x05", b"row"))
+    assert keyspace_error(run) == f"1 keys belong to no table or index: {(orphan_prefix + bytes([0x21, 5])).hex(' ')}"
     assert not run._run(database.scan(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX)))
-    run._run(database.put(dropped_key(left), left))
-    assert trouble(run) == "", "they are to be removed"
+    run._run(database.put(dropped_key(orphan_prefix), orphan_prefix))
+    assert keyspace_error(run) == "", "keys under a drop marker are not orphans"
 
 
-def test_an_index_that_is_being_built_may_lack_entries_but_has_none_too_many(run, monkeypatch):
+def test_index_under_backfill_may_have_missing_but_not_dangling_entries(run, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 2)
 
     def stop(done, total):
@@ -165,15 +180,15 @@ def test_an_index_that_is_being_built_may_lack_entries_but_has_none_too_many(run
     run.session.progress = stop
     with pytest.raises(InterruptedError):
         run("CREATE INDEX j ON t (a, b)")
-    assert trouble(run) == ""
-    described = table(run)
-    (index,) = (each for each in described.indexes if each.name == "j")
+    assert keyspace_error(run) == ""
+    descriptor = table(run)
+    (index,) = (each for each in descriptor.indexes if each.name == "j")
     assert index.building
-    run._run(run.engine.database.put(index_prefix(described.id, index.id) + encode_tuple((7, 7, 7)), b"row"))
-    assert "index j, which is being built, holds 1 entries without their rows" in trouble(run)
+    run._run(run.engine.database.put(index_prefix(descriptor.id, index.id) + encode_tuple((7, 7, 7)), b"row"))
+    assert "index j, which is being built, has 1 entries without a matching row" in keyspace_error(run)
 
 
-def test_a_value_that_is_there_twice_is_no_trouble_while_its_unique_index_is_being_built(run, monkeypatch):
+def test_duplicate_value_is_allowed_during_a_unique_index_backfill(run, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.index.BACKFILL_BATCH_ROWS", 2)
 
     def stop(done, total):
@@ -184,24 +199,24 @@ def test_a_value_that_is_there_twice_is_no_trouble_while_its_unique_index_is_bei
     run.session.progress = stop
     with pytest.raises(InterruptedError):
         run("CREATE UNIQUE INDEX j ON u (a)")
-    assert trouble(run) == ""
+    assert keyspace_error(run) == ""
 
 
-def test_a_run_builds_its_indexes_in_small_portions_and_leaves_the_size_as_it_was(monkeypatch):
-    usual, sizes = indexes.BACKFILL_BATCH_ROWS, set()
-    portion = indexes._read_batch
+def test_simulation_backfills_in_small_batches_and_restores_the_batch_size(monkeypatch):
+    default_rows, sizes = indexes.BACKFILL_BATCH_ROWS, set()
+    read_batch = indexes._read_batch
 
-    def watched(table, index, transaction, limit, *alone):
+    def recording_read_batch(table, index, transaction, limit, *rest):
         sizes.add(limit)
-        return portion(table, index, transaction, limit, *alone)
+        return read_batch(table, index, transaction, limit, *rest)
 
-    monkeypatch.setattr(indexes, "_read_batch", watched)
+    monkeypatch.setattr(indexes, "_read_batch", recording_read_batch)
     simulation = Simulation(2, "sql", 8.0, nodes=3, faults=()).run()
     assert simulation.totals()["committed"] > 50
-    assert min(sizes) < usual // 10
-    assert usual == indexes.BACKFILL_BATCH_ROWS
+    assert min(sizes) < default_rows // 10
+    assert default_rows == indexes.BACKFILL_BATCH_ROWS
 
 
-def test_a_transfer_is_not_cut_off_while_it_removes_what_it_dropped(monkeypatch):
+def test_transfer_does_not_time_out_while_purging_dropped_data(monkeypatch):
     monkeypatch.setattr(ddl, "PURGE_BATCH_ROWS", 1)
     assert Simulation(2, "sql", 15.0, nodes=3, faults=(), ranges=1).run().totals()["committed"] > 50

@@ -1,4 +1,4 @@
-"""The schedule of faults: data, drawn from the seed, each with a chance of its own."""
+"""Tests of the fault schedule, which is derived from the seed and gives each fault its own random source."""
 
 from collections import Counter
 from itertools import pairwise
@@ -10,7 +10,7 @@ from argosy.testing.faults.schedule import FAULT_WEIGHTS, fault_profile, generat
 from argosy.testing.runner.simulation import Simulation
 
 
-def test_a_seed_has_one_schedule_and_a_shorter_run_has_its_first_part() -> None:
+def test_schedule_is_deterministic_and_a_shorter_run_gets_its_prefix() -> None:
     long, short = generate_schedule(7, 30.0), generate_schedule(7, 10.0)
     assert long == generate_schedule(7, 30.0)
     assert long[: len(short)] == short
@@ -18,17 +18,17 @@ def test_a_seed_has_one_schedule_and_a_shorter_run_has_its_first_part() -> None:
     assert all(before.at < after.at < 30.0 for before, after in pairwise(long))
 
 
-def test_another_seed_has_another_schedule() -> None:
+def test_different_seeds_have_different_schedules() -> None:
     assert generate_schedule(7, 30.0) != generate_schedule(8, 30.0)
 
 
-def test_every_fault_is_an_act_or_an_order() -> None:
-    orders = Simulation(1, clients=0).cluster.admin_operations
+def test_every_fault_has_an_injector_or_an_admin_operation() -> None:
+    operations = Simulation(1, clients=0).cluster.admin_operations
     names = [name for faults in FAULT_WEIGHTS.values() for name in faults]
-    assert sorted(names) == sorted([*FAULT_INJECTORS, *orders])
+    assert sorted(names) == sorted([*FAULT_INJECTORS, *operations])
 
 
-def test_climates_differ_and_what_is_emphasised_is_frequent() -> None:
+def test_fault_profiles_vary_and_favor_their_own_category() -> None:
     kinds = Counter(fault_profile(seed)[0] for seed in range(300))
     assert set(FAULT_WEIGHTS) | {"even"} < set(kinds)
     seed = next(seed for seed in range(300) if fault_profile(seed)[0] == "disks")
@@ -37,14 +37,14 @@ def test_climates_differ_and_what_is_emphasised_is_frequent() -> None:
     assert disks > 1.5 * sum(names[name] for name in FAULT_WEIGHTS["network"])
 
 
-def test_what_is_left_out_changes_nothing_about_how_the_others_are_drawn() -> None:
-    whole, part = Simulation(3, seconds=20.0), Simulation(3, seconds=20.0, faults={1, 4})
-    assert part.nemesis.faults == [whole.nemesis.faults[1], whole.nemesis.faults[4]]
+def test_omitting_faults_does_not_change_the_others() -> None:
+    full, subset = Simulation(3, seconds=20.0), Simulation(3, seconds=20.0, faults={1, 4})
+    assert subset.nemesis.faults == [full.nemesis.faults[1], full.nemesis.faults[4]]
     assert Simulation(3, faults=()).nemesis.faults == []
 
 
 @pytest.mark.parametrize("name", sorted(FAULT_INJECTORS))
-def test_promises_hold_under_one_fault_again_and_again(name: str) -> None:
+def test_guarantees_hold_under_one_repeated_fault(name: str) -> None:
     simulation = Simulation(5, "lists", seconds=6.0, nodes=4)
     simulation.nemesis.faults = generate_schedule(5, 6.0, {name: 1})
     simulation.run()
@@ -52,26 +52,28 @@ def test_promises_hold_under_one_fault_again_and_again(name: str) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_raft_is_safe_whatever_clocks_say(seed: int) -> None:
+def test_raft_is_safe_under_unbounded_clock_drift(seed: int) -> None:
     simulation = Simulation(seed, "registers", seconds=10.0, wild_clocks=True)
     simulation.nemesis.faults = generate_schedule(seed, 10.0, {"drift": 1, "crash": 1, "isolate": 1})
-    apart = []
+    spreads = []
 
-    def look() -> None:
+    def sample_rates() -> None:
         rates = [node.stepper.clock_rate for node in simulation.cluster.nodes]
-        apart.append(max(rates) - min(rates))
-        simulation.world.call_later(1.0, look)
+        spreads.append(max(rates) - min(rates))
+        simulation.world.call_later(1.0, sample_rates)
 
-    look()
+    sample_rates()
     simulation.run()
-    assert max(apart) > 10 * simulation.settings.clock_rate_error > apart[-1], "they run alike after the last fault"
+    assert max(spreads) > 10 * simulation.settings.clock_rate_error > spreads[-1], (
+        "clock rates converge after the last fault"
+    )
     assert len(simulation.cluster.safety.leaders) > 2
 
 
-def test_what_is_struck_is_noted_and_counted() -> None:
+def test_injected_faults_are_logged_and_counted() -> None:
     simulation = Simulation(3, seconds=8.0)
     lines: list[str] = []
     simulation.cluster.log = lines.append
     simulation.run()
-    struck = [line for line in lines if line.startswith("fault ") and not line.endswith("finds nobody")]
-    assert len(struck) == sum(simulation.nemesis.counts.values()) == simulation.totals()["faults"] > 0
+    injected = [line for line in lines if line.startswith("fault ") and not line.endswith("no target")]
+    assert len(injected) == sum(simulation.nemesis.counts.values()) == simulation.totals()["faults"] > 0

@@ -1,6 +1,8 @@
-"""What must hold once the faults are over: each demand fails where it is not met."""
+"""Tests that the convergence checks and the queue bounds detect each kind of violation."""
 
+import sys
 from dataclasses import replace
+from importlib import import_module
 from itertools import chain
 
 import pytest
@@ -18,8 +20,13 @@ from argosy.testing.invariants.convergence import (
 )
 from argosy.testing.invariants.queue_bounds import (
     CONTAINERS,
+    GROWS_WITH_DATA,
     IDLE_SIZE_MAX,
+    NODE_BOUNDS,
+    REPLICA_BOUNDS,
     RETAINED_WHEN_IDLE,
+    RETAINED_WITHOUT_LEASES,
+    _attribute_names,
     _attributes,
     _components,
     check_bounds,
@@ -35,23 +42,23 @@ def simulation():
 
 
 @pytest.fixture(scope="module")
-def placed(simulation):
-    """A node that leads a range of users' keys, and the head of a row there."""
+def leader_row(simulation):
+    """Return a node that leads a range of user keys, and the key prefix of a row in that range."""
     return next(
-        (node, place)
+        (node, prefix)
         for node in simulation.cluster.nodes
-        for group in node.store.replicas.by_group.values()
-        if group.leader_term and isinstance(group.machine, RangeStateMachine)
-        for place, _, _ in node.state_store.scan(*group.machine.span())
+        for replica in node.store.replicas.by_group.values()
+        if replica.leader_term and isinstance(replica.machine, RangeStateMachine)
+        for prefix, _, _ in node.state_store.scan(*replica.machine.span())
     )
 
 
 @pytest.fixture
-def node(placed):
-    return placed[0]
+def node(leader_row):
+    return leader_row[0]
 
 
-def test_after_a_run_nothing_is_left(simulation):
+def test_completed_run_passes_all_convergence_checks(simulation):
     check_garbage_collected(simulation.cluster.nodes, TIMESTAMP_MAX)
     check_queues_drained(simulation.cluster.nodes, simulation.world.run)
     for node in simulation.cluster.nodes:
@@ -60,88 +67,102 @@ def test_after_a_run_nothing_is_left(simulation):
 
 
 @pytest.mark.parametrize(
-    ("tail", "what"),
+    ("suffix", "message"),
     [
         (INTENT_SUFFIX, "an intent"),
-        (ROLLBACK_SUFFIX + bytes(16), "a verdict or a bar"),
+        (ROLLBACK_SUFFIX + bytes(16), "a transaction or rollback record"),
         (version_suffix(5), "superseded"),
     ],
 )
-def test_rows_that_a_collection_leaves_are_found(simulation, placed, tail, what):
-    node, place = placed
-    node.state_store.put(place, tail, b"row")
-    with pytest.raises(Violation, match=what):
+def test_rows_that_survive_garbage_collection_are_detected(simulation, leader_row, suffix, message):
+    node, prefix = leader_row
+    node.state_store.put(prefix, suffix, b"row")
+    with pytest.raises(Violation, match=message):
         check_garbage_collected(simulation.cluster.nodes, TIMESTAMP_MAX)
-    node.state_store.delete(place, tail)
+    node.state_store.delete(prefix, suffix)
     node.state_store._unsealed_rows.clear()
 
 
-def test_what_was_superseded_after_the_collection_may_be_left(simulation, placed):
-    node, place = placed
-    node.state_store.put(place, version_suffix(5), b"row")
+def test_version_superseded_after_the_safe_point_may_remain(simulation, leader_row):
+    node, prefix = leader_row
+    node.state_store.put(prefix, version_suffix(5), b"row")
     check_garbage_collected(simulation.cluster.nodes, 5)
-    node.state_store.delete(place, version_suffix(5))
+    node.state_store.delete(prefix, version_suffix(5))
     node.state_store._unsealed_rows.clear()
 
 
-def test_the_walk_finds_containers_in_every_part(node):
-    found = container_sizes(node)
+def test_container_sizes_covers_every_component(node):
+    sizes = container_sizes(node)
     assert {
         "ObservedStore._inbox",
         "Dispatcher.batched",
         "Outbox._awaiting_dial",
         "CoroutineRunner._waiting",
-    } <= found.keys()
+    } <= sizes.keys()
     assert {
         "LogWriteBatcher._in_flight",
         "SnapshotManager._exports",
         "SupportManager._peers",
         "RaftLog.entries",
-    } <= found.keys()
-    assert {"RangeLeaderState._recent", "PendingRequests.node_by_replica", "PendingRequests.parked"} <= found.keys()
-    assert found["ReplicaManager.by_group"] == len(node.store.replicas.by_group)
+    } <= sizes.keys()
+    assert {"RangeLeaderState._recent", "PendingRequests.node_by_replica", "PendingRequests.parked"} <= sizes.keys()
+    assert sizes["ReplicaManager.by_group"] == len(node.store.replicas.by_group)
 
 
-def still(seconds):
-    """Time stands still."""
+def freeze_time(seconds):
+    """Do nothing, in place of advancing the simulated time."""
 
 
-def test_the_walk_misses_no_container_of_a_part(simulation):
-    for part in chain.from_iterable(map(_components, simulation.cluster.nodes)):
-        held = {name for name, value in getattr(part, "__dict__", {}).items() if isinstance(value, CONTAINERS)}
-        assert held <= {name for name, _ in _attributes(part)}
+def test_attribute_discovery_misses_no_container(simulation):
+    for component in chain.from_iterable(map(_components, simulation.cluster.nodes)):
+        containers = {
+            name for name, value in getattr(component, "__dict__", {}).items() if isinstance(value, CONTAINERS)
+        }
+        assert containers <= {name for name, _ in _attributes(component)}
 
 
-def test_what_waits_in_quiet_is_found(simulation, node):
+@pytest.mark.parametrize(
+    "key", sorted({*NODE_BOUNDS, *REPLICA_BOUNDS, *RETAINED_WHEN_IDLE, *RETAINED_WITHOUT_LEASES, *GROWS_WITH_DATA})
+)
+def test_queue_bound_key_names_an_existing_attribute(key):
+    """A bound whose class or attribute has been renamed matches no container, and would never be checked."""
+    class_name, attribute = key.split(".")
+    import_module("argosy.testing.sim.real_files")  # The simulator imports the real stores only on demand.
+    modules = [module for name, module in sys.modules.items() if name.startswith("argosy.")]
+    (cls,) = {vars(module)[class_name] for module in modules if class_name in vars(module)}
+    assert attribute in _attribute_names(cls, None)
+
+
+def test_queued_item_on_an_idle_node_is_detected(simulation, node):
     node.store._inbox.append("something")
-    with pytest.raises(Violation, match=f"held: WatchedHost._inbox of {node.name} 1$"):
-        check_queues_drained(simulation.cluster.nodes, still)
+    with pytest.raises(Violation, match=f"too many items: ObservedStore._inbox of {node.name} 1$"):
+        check_queues_drained(simulation.cluster.nodes, freeze_time)
     node.store._inbox.clear()
 
 
 @pytest.mark.parametrize(
-    ("leases", "count", "found"), [(True, 1, True), (False, IDLE_SIZE_MAX, False), (False, IDLE_SIZE_MAX + 1, True)]
+    ("leases", "count", "leaked"), [(True, 1, True), (False, IDLE_SIZE_MAX, False), (False, IDLE_SIZE_MAX + 1, True)]
 )
-def test_beats_are_left_in_quiet_only_without_leases_and_only_so_many(node, monkeypatch, leases, count, found):
+def test_idle_node_keeps_heartbeat_timers_only_without_leases(node, monkeypatch, leases, count, leaked):
     monkeypatch.setattr(node.store, "settings", replace(node.store.settings, leases=leases))
     monkeypatch.setattr(node.store.timers, "_deadlines", [(0.0, 1)] * count)
-    assert ("ReplicaTimers._deadlines" in leaked_containers(node)) == found
+    assert ("ReplicaTimers._deadlines" in leaked_containers(node)) == leaked
 
 
-def test_what_is_busy_now_and_then_is_quiet(simulation, node):
+def test_briefly_busy_queue_counts_as_drained(simulation, node):
     node.store._resumptions.append("something")
-    passed = []
+    waits = []
 
     def run(seconds):
-        passed.append(seconds)
-        if len(passed) == 3:
+        waits.append(seconds)
+        if len(waits) == 3:
             node.store._resumptions.clear()
 
     check_queues_drained(simulation.cluster.nodes, run)
-    assert len(passed) == 3
+    assert len(waits) == 3
 
 
-def test_two_that_are_busy_in_turns_are_quiet(simulation, node):
+def test_alternately_busy_queues_count_as_drained(simulation, node):
     busy, idle = node.store._resumptions, node.store._inbox
     busy.append("something")
 
@@ -154,51 +175,53 @@ def test_two_that_are_busy_in_turns_are_quiet(simulation, node):
     busy.clear()
 
 
-def test_who_ends_while_it_is_looked_at_holds_nothing(simulation, node):
+def test_node_that_stops_during_the_check_counts_as_drained(simulation, node):
     node.store._resumptions.append("something")
-    host = node.port
+    store = node.port
 
     def run(seconds):
-        node.port = None  # as one that was removed hears of it
+        node.port = None  # as when a node learns that it has been removed
 
     check_queues_drained(simulation.cluster.nodes, run)
-    node.port = host
-    host._resumptions.clear()
+    node.port = store
+    store._resumptions.clear()
 
 
-def test_a_replica_that_is_missing_or_behind_is_found(simulation):
+def test_missing_lagging_or_unquiesced_replica_is_detected(simulation):
     nodes = simulation.cluster.nodes
-    check_replicas_caught_up(nodes, still)
-    groups, group = next(
-        (node.store.replicas.by_group, group)
+    check_replicas_caught_up(nodes, freeze_time)
+    replicas, replica = next(
+        (node.store.replicas.by_group, replica)
         for node in nodes
-        for group in node.store.replicas.by_group.values()
-        if not group.leader_term
+        for replica in node.store.replicas.by_group.values()
+        if not replica.leader_term
     )
-    del groups[group.group_id]
-    with pytest.raises(Violation, match=f"replica {group.replica_id} of group {group.group_id} on n. has not applied"):
-        check_replicas_caught_up(nodes, still)
-    groups[group.group_id] = group
-    group.raft.applied -= 1
+    del replicas[replica.group_id]
+    with pytest.raises(
+        Violation, match=f"replica {replica.replica_id} of group {replica.group_id} on n. has not applied"
+    ):
+        check_replicas_caught_up(nodes, freeze_time)
+    replicas[replica.group_id] = replica
+    replica.raft.applied -= 1
     with pytest.raises(Violation, match="has not applied"):
-        check_replicas_caught_up(nodes, still)
-    group.raft.applied += 1
-    group.raft.quiesced = False
-    with pytest.raises(Violation, match="stays awake"):
-        check_replicas_caught_up(nodes, still)
-    group.raft.quiesced = True
+        check_replicas_caught_up(nodes, freeze_time)
+    replica.raft.applied += 1
+    replica.raft.quiesced = False
+    with pytest.raises(Violation, match="has not quiesced"):
+        check_replicas_caught_up(nodes, freeze_time)
+    replica.raft.quiesced = True
 
 
-def test_of_a_replica_without_a_mark_a_vote_may_stay_and_no_log(simulation, node):
+def test_log_without_replica_state_may_keep_only_its_vote(simulation, node):
     node.store.replicas._logs_without_state[9] = log = RecoveredLog((5, 1, 0))
-    check_queues_drained(simulation.cluster.nodes, still)
+    check_queues_drained(simulation.cluster.nodes, freeze_time)
     log.base = (1, 1)
     with pytest.raises(Violation, match="logs without a replica"):
-        check_queues_drained(simulation.cluster.nodes, still)
+        check_queues_drained(simulation.cluster.nodes, freeze_time)
     del node.store.replicas._logs_without_state[9]
 
 
-def test_what_may_hold_something_may_not_grow(node):
+def test_retained_container_is_limited_in_size(node):
     node.store._changed_groups.update(dict.fromkeys(range(IDLE_SIZE_MAX)))
     assert "ObservedStore._changed_groups" in RETAINED_WHEN_IDLE
     assert leaked_containers(node) == {}
@@ -207,18 +230,18 @@ def test_what_may_hold_something_may_not_grow(node):
     node.store._changed_groups.clear()
 
 
-def test_more_than_what_the_configuration_states_is_found(node):
+def test_queue_above_its_configured_bound_is_detected(node):
     node.store._inbox.extend([None] * INBOX_REQUESTS_MAX)
     check_bounds(node)
     node.store._inbox.append(None)
-    with pytest.raises(Violation, match=r"Host\._inbox of n. holds 20001, and 20000"):
+    with pytest.raises(Violation, match=r"ObservedStore\._inbox of n. holds 20001 items, above its bound of 20000"):
         check_bounds(node)
     node.store._inbox.clear()
 
 
-def test_a_cluster_that_does_not_take_writes_again_is_found(monkeypatch):
+def test_cluster_that_does_not_accept_writes_again_is_detected(monkeypatch):
     simulation = Simulation(2, "bank", 1.0, nodes=3, faults=())
     nodes = simulation.cluster.nodes
     monkeypatch.setattr(simulation.nemesis, "stop", lambda: [node.crash() for node in nodes])
-    with pytest.raises(Violation, match="a write to every range did not come within 30"):
+    with pytest.raises(Violation, match="a write to every range did not finish within 30"):
         simulation.run()

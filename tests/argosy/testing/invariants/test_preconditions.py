@@ -1,4 +1,4 @@
-"""The checker of a replica's grounds: each rule once where it holds, and once where it does not."""
+"""Tests of the precondition checker, with a passing and a failing case for each rule."""
 
 from types import SimpleNamespace
 
@@ -27,150 +27,153 @@ from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 ID, KEY = b"a" * 16, b"\x10k"
 
 
-class Watched:
-    """The leader, or a follower, of a range that sleeps."""
+class CheckedReplica:
+    """The leader or a follower of a quiesced range, with a precondition checker attached."""
 
     def __init__(self, leads=True):
-        formed = ClusterHarness()
-        formed.world.run(2.0)
-        self.grounds, self.cluster = PreconditionChecker(formed.cluster), formed.cluster
-        self.node = next(each for each in formed.cluster.nodes if (each is formed.leader()) == leads)
-        self.group = self.node.store.replicas.by_group[RANGE_ID]
-        self.raft, self.machine = self.group.raft, self.group.machine
-        self.grounds.attach(self.node, self.node.store)
+        harness = ClusterHarness()
+        harness.world.run(2.0)
+        self.checker, self.cluster = PreconditionChecker(harness.cluster), harness.cluster
+        self.node = next(each for each in harness.cluster.nodes if (each is harness.leader()) == leads)
+        self.replica = self.node.store.replicas.by_group[RANGE_ID]
+        self.raft, self.machine = self.replica.raft, self.replica.machine
+        self.checker.attach(self.node, self.node.store)
 
-    def answers(self, asked, answer, after=0.0):
-        self.node.store.reply(Request(1, 1, RANGE_ID, 1, b"", asked, self.node.store.now - after), answer)
+    def reply(self, message, response, after=0.0):
+        self.node.store.reply(Request(1, 1, RANGE_ID, 1, b"", message, self.node.store.now - after), response)
 
-    def look(self):
-        self.grounds.after_step(self.node, [self.group])
+    def check(self):
+        self.checker.after_step(self.node, [self.replica])
 
 
-def test_a_read_takes_a_lease_or_the_time_of_a_round():
-    it, said = Watched(), (ReadRequest((KEY,), 5), ReadResponse(5, (None,)))
-    it.answers(*said)
-    it.raft.leader_state.lease_revoked = True
-    it.answers(*said, after=0.001)
+def test_read_requires_a_lease_or_a_read_index_round():
+    subject, exchange = CheckedReplica(), (ReadRequest((KEY,), 5), ReadResponse(5, (None,)))
+    subject.reply(*exchange)
+    subject.raft.leader_state.lease_revoked = True
+    subject.reply(*exchange, after=0.001)
     with pytest.raises(Violation, match="without a lease"):
-        it.answers(*said)
+        subject.reply(*exchange)
 
 
-def test_a_merged_range_lets_in_nothing_below_what_was_read():
-    it = Watched()
-    said = CommitMerge(1, it.machine.descriptor, 0, 0, 0, 1), MergeCommitted(it.machine.descriptor)
-    it.answers(*said)
-    it.answers(ReadRequest((KEY,), 0), ReadResponse(it.machine.leader_state.low_water_mark + 1, (None,)))
-    with pytest.raises(Violation, match="its right side was read"):
-        it.answers(*said)
+def test_merged_range_accepts_no_write_below_an_earlier_read():
+    subject = CheckedReplica()
+    exchange = CommitMerge(1, subject.machine.descriptor, 0, 0, 0, 1), MergeCommitted(subject.machine.descriptor)
+    subject.reply(*exchange)
+    subject.reply(ReadRequest((KEY,), 0), ReadResponse(subject.machine.leader_state.low_water_mark + 1, (None,)))
+    with pytest.raises(Violation, match="a read of the merged right-hand range"):
+        subject.reply(*exchange)
 
 
-def test_a_merge_that_is_forgone_is_over():
-    it = Watched()
-    it.machine.abort_merge(1)
-    it.answers(AbortMerge(1), Done())
-    with pytest.raises(Violation, match="would still carry it out"):
-        it.answers(AbortMerge(2), Done())
+def test_aborted_merge_cannot_commit():
+    subject = CheckedReplica()
+    subject.machine.abort_merge(1)
+    subject.reply(AbortMerge(1), Done())
+    with pytest.raises(Violation, match="could still commit it"):
+        subject.reply(AbortMerge(2), Done())
 
 
-def test_a_version_is_a_fate():
-    it, said = Watched(), (CheckTxnStatus(KEY, ID, 5, 0.0), TxnStatusResponse(None, None))
-    it.answers(*said)
-    it.machine.mvcc.put_version(encode_key(KEY), 5, ID, b"v")
-    with pytest.raises(Violation, match="knows no fate"):
-        it.answers(*said)
+def test_committed_primary_is_not_reported_as_undecided():
+    subject, exchange = CheckedReplica(), (CheckTxnStatus(KEY, ID, 5, 0.0), TxnStatusResponse(None, None))
+    subject.reply(*exchange)
+    subject.machine.mvcc.put_version(encode_key(KEY), 5, ID, b"v")
+    with pytest.raises(Violation, match="as undecided"):
+        subject.reply(*exchange)
 
 
-def test_a_bar_comes_before_all_else():
-    it, said = Watched(), (OnePhaseCommit(ID, 5, 5, 5, (), (), ((KEY, b"v"),)), ReadConflict(KEY))
-    it.answers(*said)
-    it.machine.mvcc.put_rollback_record(KEY, ID, 5)
-    with pytest.raises(Violation, match="which is barred"):
-        it.answers(*said)
+def test_rollback_record_is_checked_before_evaluation():
+    subject, exchange = CheckedReplica(), (OnePhaseCommit(ID, 5, 5, 5, (), (), ((KEY, b"v"),)), ReadConflict(KEY))
+    subject.reply(*exchange)
+    subject.machine.mvcc.put_rollback_record(KEY, ID, 5)
+    with pytest.raises(Violation, match="despite its rollback record"):
+        subject.reply(*exchange)
 
 
 @pytest.mark.parametrize(
-    "asked",
+    "message",
     [
         OnePhaseCommit(ID, 5, 5, 5, (), (), ((KEY, b"v"),)),
         Prewrite(ID, 5, 5, 5, ((KEY, b"v", False),), KEY, (KEY,), True),
         Put(ID, 5, KEY, b"v"),
     ],
 )
-def test_nobody_is_pushed_while_a_sub_step_is_left(asked):
-    it = Watched()
-    last = it.machine.leader_state.max_read_ts(KEY) | LOGICAL_MAX
-    it.machine.leader_state.record_read(KEY, last)
-    it.answers(asked, TimestampPushed())
-    it.machine.mvcc.put_version(encode_key(KEY), last + 1, ID, b"v")
-    with pytest.raises(Violation, match="there is room above"):
-        it.answers(asked, TimestampPushed())
+def test_no_push_while_a_logical_timestamp_is_free(message):
+    subject = CheckedReplica()
+    last = subject.machine.leader_state.max_read_ts(KEY) | LOGICAL_MAX
+    subject.machine.leader_state.record_read(KEY, last)
+    subject.reply(message, TimestampPushed())
+    subject.machine.mvcc.put_version(encode_key(KEY), last + 1, ID, b"v")
+    with pytest.raises(Violation, match="have a free timestamp"):
+        subject.reply(message, TimestampPushed())
 
 
-def test_a_pending_write_may_take_the_last_sub_step_of_any_key():
-    it = Watched()
-    it.machine.leader_state.register_write(KEY + b"2", it.machine.leader_state.low_water_mark | LOGICAL_MAX)
-    it.answers(OnePhaseCommit(ID, 5, 5, 5, (), (), ((KEY, b"v"), (KEY + b"2", b"v"))), TimestampPushed())
+def test_in_flight_write_on_any_key_justifies_a_push():
+    subject = CheckedReplica()
+    subject.machine.leader_state.register_write(KEY + b"2", subject.machine.leader_state.low_water_mark | LOGICAL_MAX)
+    subject.reply(OnePhaseCommit(ID, 5, 5, 5, (), (), ((KEY, b"v"), (KEY + b"2", b"v"))), TimestampPushed())
 
 
-def test_who_does_not_lead_has_no_grounds_to_push():
-    with pytest.raises(Violation, match="pushes the attempt"):
-        Watched(leads=False).answers(Put(ID, 5, KEY, b"v"), TimestampPushed())
+def test_follower_may_not_push_a_transaction():
+    with pytest.raises(Violation, match="pushed transaction"):
+        CheckedReplica(leads=False).reply(Put(ID, 5, KEY, b"v"), TimestampPushed())
 
 
-def test_who_sleeps_has_nothing_left():
-    it = Watched(leads=False)
-    it.look()
-    it.raft.commit -= 1
-    with pytest.raises(Violation, match="sleeps in group"):
-        it.look()
+def test_quiesced_replica_has_no_uncommitted_entries():
+    subject = CheckedReplica(leads=False)
+    subject.check()
+    subject.raft.commit -= 1
+    with pytest.raises(Violation, match="is quiesced in group"):
+        subject.check()
 
 
-def test_who_is_bound_takes_a_term_only_from_whom_its_leader_has_sent():
-    it = Watched(leads=False)
-    it.raft.term += 1
+def test_fortifying_follower_adopts_a_term_only_for_a_transfer():
+    subject = CheckedReplica(leads=False)
+    subject.raft.term += 1
     forced, other = (
-        encode_raft_row(RANGE_ID, 9, 1, VoteRequest(it.raft.term, INITIAL_ENTRY_ID, forced=each))
+        encode_raft_row(RANGE_ID, 9, 1, VoteRequest(subject.raft.term, INITIAL_ENTRY_ID, forced=each))
         for each in (True, False)
     )
-    it.node.stepper.last_events = [Frame(1, RAFT, (forced, other))]
-    it.look()
-    it.node.stepper.last_events = [Frame(1, RAFT, (other,))]
+    subject.node.stepper.last_events = [Frame(1, RAFT, (forced, other))]
+    subject.check()
+    subject.node.stepper.last_events = [Frame(1, RAFT, (other,))]
     with pytest.raises(Violation, match="from a candidate"):
-        it.look()
+        subject.check()
 
 
-def test_a_snapshot_is_of_its_own_span_and_of_nobody_elses():
-    it = Watched(leads=False)
-    it.group.restoring, it.raft.pending_snapshot = True, SnapshotOffer(1, EntryId(99, 1), it.raft.configuration)
+def test_snapshot_matches_its_span_and_overlaps_no_replica():
+    subject = CheckedReplica(leads=False)
+    subject.replica.restoring, subject.raft.pending_snapshot = (
+        True,
+        SnapshotOffer(1, EntryId(99, 1), subject.raft.configuration),
+    )
     with pytest.raises(Violation, match="another span"):
-        it.look()
-    it.cluster.safety.snapshot_exports.add((RANGE_ID, 99, *it.machine.span()))
-    it.look()
-    it.node.store.replicas.by_group[9] = SimpleNamespace(group_id=9, machine=it.machine)
-    with pytest.raises(Violation, match="over its replica of group 9"):
-        it.look()
+        subject.check()
+    subject.cluster.safety.snapshot_exports.add((RANGE_ID, 99, *subject.machine.span()))
+    subject.check()
+    subject.node.store.replicas.by_group[9] = SimpleNamespace(group_id=9, machine=subject.machine)
+    with pytest.raises(Violation, match="overlaps its replica of group 9"):
+        subject.check()
 
 
-def test_a_log_without_a_replica_is_of_no_right_side():
-    it = Watched()
-    it.node.store.replicas._logs_without_state[9] = log = RecoveredLog()
-    it.look()
+def test_right_hand_log_requires_its_split_to_be_applied():
+    subject = CheckedReplica()
+    subject.node.store.replicas._logs_without_state[9] = log = RecoveredLog()
+    subject.check()
     log.base = INITIAL_ENTRY_ID
-    with pytest.raises(Violation, match="does not know of its split"):
-        it.look()
+    with pytest.raises(Violation, match="has not applied the split that created it"):
+        subject.check()
 
 
-def test_nobody_is_supported_who_has_not_heard_for_long():
-    node, grant = Watched().node, Frame(1, SUPPORT, (encode(SupportGrant(1, 0.0, 1)),))
+def test_no_support_for_a_node_that_is_long_cut_off():
+    node, grant = CheckedReplica().node, Frame(1, SUPPORT, (encode(SupportGrant(1, 0.0, 1)),))
     check_blocked_frame(node, grant, 1.0)
-    with pytest.raises(Violation, match="has not heard it"):
+    with pytest.raises(Violation, match="has not heard from it"):
         check_blocked_frame(node, grant, 1.2)
 
 
-def test_what_was_passed_on_is_refused_only_by_whom_it_went_to():
-    it, refusal = Watched(), NotLeader(RANGE_ID, 0)
-    linked = min(it.node.store.outbox.connection_by_node)
-    it.answers(ProxyRequest(linked, RANGE_ID, 1, b""), refusal, after=0.5)
-    it.answers(ProxyRequest(9, RANGE_ID, 1, b""), refusal)
-    with pytest.raises(Violation, match="refuses a copy that it has passed on to node 9"):
-        it.answers(ProxyRequest(9, RANGE_ID, 1, b""), refusal, after=0.5)
+def test_proxied_request_is_not_refused_by_the_proxy():
+    subject, refusal = CheckedReplica(), NotLeader(RANGE_ID, 0)
+    peer = min(subject.node.store.outbox.connection_by_node)
+    subject.reply(ProxyRequest(peer, RANGE_ID, 1, b""), refusal, after=0.5)
+    subject.reply(ProxyRequest(9, RANGE_ID, 1, b""), refusal)
+    with pytest.raises(Violation, match="refused a request that it had already proxied to node 9"):
+        subject.reply(ProxyRequest(9, RANGE_ID, 1, b""), refusal, after=0.5)

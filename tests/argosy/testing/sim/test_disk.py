@@ -1,4 +1,4 @@
-"""The simulated disk: what is durable, what a crash loses, and that it agrees with a dict."""
+"""Tests of the simulated disk: durability, what a crash loses, and agreement with a dict model."""
 
 from collections.abc import Callable
 from typing import Any
@@ -23,51 +23,47 @@ from argosy.testing.sim.state_store import MemoryStateStore
 SPAN = (b"a", b"z")
 
 
-class Queue:
-    """Acts in the order in which they were asked for, run one at a time by the test."""
+class CallbackQueue:
+    """A FIFO queue of scheduled callbacks, which the test runs one at a time."""
 
     def __init__(self) -> None:
-        self.acts: list[Callable[[], Any]] = []
+        self.callbacks: list[Callable[[], Any]] = []
 
-    def later(self, seconds: float, act: Callable[[], Any]) -> None:
+    def later(self, seconds: float, callback: Callable[[], Any]) -> None:
         assert seconds == 0.5
-        self.acts.append(act)
+        self.callbacks.append(callback)
 
     def run(self) -> Any:
-        return self.acts.pop(0)()
+        return self.callbacks.pop(0)()
 
 
 def entries(*terms: int) -> list[Entry]:
     return [Entry(term, 0, b"e%d" % term) for term in terms]
 
 
-def make() -> tuple[SimDisk, Queue, MemoryLogStore, MemoryStateStore]:
-    disk, queue = SimDisk(), Queue()
+def make_stores() -> tuple[SimDisk, CallbackQueue, MemoryLogStore, MemoryStateStore]:
+    disk, queue = SimDisk(), CallbackQueue()
     return disk, queue, MemoryLogStore(disk, queue.later, lambda: 0.5), MemoryStateStore(disk, queue.later, lambda: 0.5)
 
 
 def recovered(disk: SimDisk) -> Any:
-    return MemoryLogStore(disk, Queue().later, lambda: 0.5).recover()
+    return MemoryLogStore(disk, CallbackQueue().later, lambda: 0.5).recover()
 
 
-def nothing(count: int) -> int:
-    return 0
-
-
-def test_a_record_is_durable_once_it_is_synced() -> None:
-    disk, queue, journal, _ = make()
-    journal.submit(LogRecord(1, [GroupRecord(7, (1, 2, 0), 1, entries(1, 1))]))
+def test_record_is_durable_once_synced() -> None:
+    disk, queue, log_store, _ = make_stores()
+    log_store.submit(LogRecord(1, [GroupRecord(7, (1, 2, 0), 1, entries(1, 1))]))
     assert not recovered(disk)
     assert queue.run() == LogSynced(1)
     log = recovered(disk)[7]
     assert (log.hard_state, log.base, log.entries) == ((1, 2, 0), (0, 0), entries(1, 1))
 
 
-def test_records_submitted_during_a_sync_gather_for_the_next_one() -> None:
-    disk, queue, journal, _ = make()
+def test_records_submitted_during_a_sync_join_the_next_one() -> None:
+    disk, queue, log_store, _ = make_stores()
     for sequence in (1, 2, 3):
-        journal.submit(LogRecord(sequence, [GroupRecord(7, (sequence, 0, 0))]))
-    assert len(queue.acts) == 1
+        log_store.submit(LogRecord(sequence, [GroupRecord(7, (sequence, 0, 0))]))
+    assert len(queue.callbacks) == 1
     assert queue.run() == LogSynced(1)
     assert recovered(disk)[7].hard_state == (1, 0, 0)
     assert queue.run() == LogSynced(3)
@@ -75,44 +71,44 @@ def test_records_submitted_during_a_sync_gather_for_the_next_one() -> None:
 
 
 @pytest.mark.parametrize(("survivors", "terms"), [(0, [1]), (1, [1, 2])])
-def test_a_crash_loses_a_suffix_of_what_was_on_its_way(survivors: int, terms: list[int]) -> None:
-    disk, queue, journal, _ = make()
-    journal.submit(LogRecord(1, [GroupRecord(7, None, 1, entries(1))]))
+def test_crash_loses_a_suffix_of_the_unsynced_records(survivors: int, terms: list[int]) -> None:
+    disk, queue, log_store, _ = make_stores()
+    log_store.submit(LogRecord(1, [GroupRecord(7, None, 1, entries(1))]))
     queue.run()
-    journal.submit(LogRecord(2, [GroupRecord(7, None, 2, entries(2))]))
-    journal.submit(LogRecord(3, [GroupRecord(7, None, 3, entries(3))]))
-    journal.crash(lambda count: min(count, survivors))
+    log_store.submit(LogRecord(2, [GroupRecord(7, None, 2, entries(2))]))
+    log_store.submit(LogRecord(3, [GroupRecord(7, None, 3, entries(3))]))
+    log_store.crash(lambda count: min(count, survivors))
     assert recovered(disk)[7].entries == entries(*terms)
 
 
-def test_entries_replace_the_tail_and_a_base_begins_the_log_anew() -> None:
-    disk, queue, journal, _ = make()
-    journal.submit(LogRecord(1, [GroupRecord(7, None, 1, entries(1, 1, 1))]))
-    journal.submit(LogRecord(2, [GroupRecord(7, None, 2, entries(2))]))
+def test_entries_replace_the_tail_and_a_base_resets_the_log() -> None:
+    disk, queue, log_store, _ = make_stores()
+    log_store.submit(LogRecord(1, [GroupRecord(7, None, 1, entries(1, 1, 1))]))
+    log_store.submit(LogRecord(2, [GroupRecord(7, None, 2, entries(2))]))
     queue.run(), queue.run()
     assert recovered(disk)[7].entries == entries(1, 2)
-    journal.submit(LogRecord(3, [GroupRecord(7, None, 11, entries(5), base=(10, 4))]))
+    log_store.submit(LogRecord(3, [GroupRecord(7, None, 11, entries(5), base=(10, 4))]))
     queue.run()
     log = recovered(disk)[7]
     assert (log.base, log.entries) == ((10, 4), entries(5))
 
 
-def test_a_cut_goes_with_the_next_sync_and_a_group_that_is_gone_leaves_nothing() -> None:
-    disk, queue, journal, _ = make()
-    journal.submit(LogRecord(1, [GroupRecord(7, None, 1, entries(1, 2, 3))]))
+def test_compaction_and_destruction_take_effect_with_the_next_sync() -> None:
+    disk, queue, log_store, _ = make_stores()
+    log_store.submit(LogRecord(1, [GroupRecord(7, None, 1, entries(1, 2, 3))]))
     queue.run()
-    journal.compact(7, 2)
+    log_store.compact(7, 2)
     assert recovered(disk)[7].base == (0, 0)
-    journal.submit(LogRecord(2))
+    log_store.submit(LogRecord(2))
     queue.run()
     assert (recovered(disk)[7].base, recovered(disk)[7].entries) == ((2, 2), entries(3))
-    journal.submit(LogRecord(3, [GroupRecord(7, destroyed=True)]))
+    log_store.submit(LogRecord(3, [GroupRecord(7, destroyed=True)]))
     queue.run()
     assert recovered(disk) == {}
 
 
-def test_a_sealed_batch_becomes_durable_whole_and_with_its_index() -> None:
-    disk, queue, _, state = make()
+def test_batch_becomes_durable_atomically_with_its_index() -> None:
+    disk, queue, _, state = make_stores()
     state.put(b"k", b"1", b"x")
     state.put(b"k", b"2", b"y")
     state.commit_batch(7, 4, b"mark")
@@ -127,37 +123,37 @@ def test_a_sealed_batch_becomes_durable_whole_and_with_its_index() -> None:
     assert state.load() == 0
 
 
-def test_batches_gather_for_one_commit_until_their_time_has_come_or_somebody_flushes() -> None:
-    disk, queue = SimDisk(), Queue()
+def test_batches_share_a_commit_until_the_timer_or_a_flush() -> None:
+    disk, queue = SimDisk(), CallbackQueue()
     state = MemoryStateStore(disk, queue.later, lambda: 0.5, memtable_flush_seconds=0.5)
     state.commit_batch(7, 1, b"m")
     state.commit_batch(8, 1, b"m")
-    assert (queue.run(), disk.replica_states) == (None, {}), "the commit only begins"
+    assert (queue.run(), disk.replica_states) == (None, {}), "the timer only starts the commit"
     state.commit_batch(7, 2, None)
     assert queue.run() == StateFlushed(((7, 1), (8, 1)))
     state.flush()
     state.commit_batch(7, 3, None)
     assert queue.run() is None
     assert queue.run() == StateFlushed(((7, 2),))
-    assert len(queue.acts) == 1, "the time of what was flushed ends no later generation"
+    assert len(queue.callbacks) == 1, "the timer of a flushed memtable does not flush a later one"
     state.crash(lambda count: count)
-    assert disk.replica_states[7] == (2, b"m"), "what is only gathered is lost"
+    assert disk.replica_states[7] == (2, b"m"), "the active memtable is lost"
 
 
-def test_a_crash_leaves_whole_batches_in_order() -> None:
-    disk, queue, _, state = make()
+def test_crash_keeps_a_prefix_of_whole_batches() -> None:
+    disk, queue, _, state = make_stores()
     for index in range(1, 5):
         state.put(b"k%d" % index, b"", b"x")
         state.commit_batch(7, index, b"m")
         if index == 1:
             queue.run()
-    queue.acts.clear()
+    queue.callbacks.clear()
     state.crash(lambda count: 1)
     assert (sorted(disk.rows), disk.replica_states) == ([b"k1", b"k2"], {7: (2, b"m")})
 
 
-def test_a_dump_is_what_was_durable_when_it_was_asked_for() -> None:
-    _, queue, _, state = make()
+def test_snapshot_export_contains_the_rows_durable_at_its_start() -> None:
+    _, queue, _, state = make_stores()
     state.put(b"b", b"", b"durable")
     state.put(b"zz", b"", b"outside")
     state.commit_batch(7, 1, b"m1")
@@ -166,17 +162,17 @@ def test_a_dump_is_what_was_durable_when_it_was_asked_for() -> None:
     state.commit_batch(7, 2, b"m2")
     state.export_snapshot(3, 7, *SPAN)
     queue.run()
-    dumped = queue.run()
-    assert isinstance(dumped, SnapshotExported)
-    assert (dumped.export_id, dumped.index, dumped.replica_state) == (3, 1, b"m1")
+    export = queue.run()
+    assert isinstance(export, SnapshotExported)
+    assert (export.export_id, export.index, export.replica_state) == (3, 1, b"m1")
     target = MemoryStateStore(SimDisk(), queue.later, lambda: 0.5)
-    target.restore(7, dumped.index, dumped.replica_state, *SPAN, dumped.chunks)
+    target.restore(7, export.index, export.replica_state, *SPAN, export.chunks)
     assert list(target.scan(b"", b"zzz")) == [(b"b", b"", b"durable")]
 
 
-def test_a_restore_replaces_the_span_in_one_commit_and_answers_alone() -> None:
-    disk, queue, _, state = make()
-    source = make()
+def test_restore_replaces_the_span_in_one_separate_commit() -> None:
+    disk, queue, _, state = make_stores()
+    source = make_stores()
     source[3].put(b"n", b"", b"new")
     source[3].commit_batch(7, 9, b"m9")
     source[1].run()
@@ -193,8 +189,8 @@ def test_a_restore_replaces_the_span_in_one_commit_and_answers_alone() -> None:
     assert state.load() == 0
 
 
-def test_what_is_forgotten_leaves_a_tombstone() -> None:
-    disk, queue, _, state = make()
+def test_destroyed_group_leaves_a_tombstone() -> None:
+    disk, queue, _, state = make_stores()
     state.put(b"k", b"", b"x")
     state.commit_batch(7, 1, b"m")
     state.destroy_group(7, b"tombstone", SPAN)
@@ -203,71 +199,73 @@ def test_what_is_forgotten_leaves_a_tombstone() -> None:
     assert (disk.rows, disk.replica_states) == ({}, {7: (0, b"tombstone")})
 
 
-def test_rows_may_not_change_under_a_scan() -> None:
-    state = make()[3]
+def test_rows_may_not_change_during_a_scan() -> None:
+    state = make_stores()[3]
     state.put(b"a", b"", b"1")
     state.put(b"b", b"", b"2")
-    walk = state.scan(b"", b"z")
-    next(walk)
+    scan = state.scan(b"", b"z")
+    next(scan)
     state.put(b"c", b"", b"3")
-    with pytest.raises(AssertionError, match="rows changed while a scan"):
-        next(walk)
+    with pytest.raises(AssertionError, match="rows changed during a scan"):
+        next(scan)
 
 
-class AgreesWithADict(RuleBasedStateMachine):
-    """Applied rows against a dict, and after each crash the durable rows against an older copy of it."""
+class StateStoreModel(RuleBasedStateMachine):
+    """Compares the applied rows with a dict, and the rows after a crash with an older copy of that dict."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.disk, self.queue = SimDisk(), Queue()
+        self.disk, self.queue = SimDisk(), CallbackQueue()
         self.state = MemoryStateStore(self.disk, self.queue.later, lambda: 0.5)
         self.rows: dict[tuple[bytes, bytes], bytes] = {}
-        self.sealed: list[dict[tuple[bytes, bytes], bytes]] = [{}]
+        self.batches: list[dict[tuple[bytes, bytes], bytes]] = [{}]
 
     names = st.sampled_from([b"a", b"b", b"c"])
 
-    @rule(head=names, tail=names, value=st.binary(max_size=2))
-    def put(self, head: bytes, tail: bytes, value: bytes) -> None:
-        self.state.put(head, tail, value)
-        self.rows[head, tail] = value
+    @rule(prefix=names, suffix=names, value=st.binary(max_size=2))
+    def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
+        self.state.put(prefix, suffix, value)
+        self.rows[prefix, suffix] = value
 
-    @rule(head=names, tail=names)
-    def delete(self, head: bytes, tail: bytes) -> None:
-        self.state.delete(head, tail)
-        self.rows.pop((head, tail), None)
+    @rule(prefix=names, suffix=names)
+    def delete(self, prefix: bytes, suffix: bytes) -> None:
+        self.state.delete(prefix, suffix)
+        self.rows.pop((prefix, suffix), None)
 
     @rule()
-    def seal(self) -> None:
-        self.sealed.append(dict(self.rows))
-        self.state.commit_batch(1, len(self.sealed) - 1, None)
+    def commit_batch(self) -> None:
+        self.batches.append(dict(self.rows))
+        self.state.commit_batch(1, len(self.batches) - 1, None)
 
     @rule()
     def flush(self) -> None:
-        if self.queue.acts:
+        if self.queue.callbacks:
             self.queue.run()
 
     @rule(survivors=st.integers(0, 3))
     def crash(self, survivors: int) -> None:
-        self.queue.acts.clear()
+        self.queue.callbacks.clear()
         self.state.crash(lambda count: min(count, survivors))
         self.state = MemoryStateStore(self.disk, self.queue.later, lambda: 0.5)
         index = self.state.replica_states().get(1, (0, b""))[0]
-        del self.sealed[index + 1 :]
-        self.rows = dict(self.sealed[index])
+        del self.batches[index + 1 :]
+        self.rows = dict(self.batches[index])
 
-    @rule(head=names, tail=names)
-    def read(self, head: bytes, tail: bytes) -> None:
-        assert self.state.get(head, tail) == self.rows.get((head, tail))
-        assert list(self.state.rows(head, tail)) == sorted(
-            (at, value) for (of, at), value in self.rows.items() if of == head and at >= tail
+    @rule(prefix=names, suffix=names)
+    def read(self, prefix: bytes, suffix: bytes) -> None:
+        assert self.state.get(prefix, suffix) == self.rows.get((prefix, suffix))
+        assert list(self.state.rows(prefix, suffix)) == sorted(
+            (row_suffix, value)
+            for (row_prefix, row_suffix), value in self.rows.items()
+            if row_prefix == prefix and row_suffix >= suffix
         )
 
     @invariant()
-    def agrees(self) -> None:
-        expected = sorted((head, tail, value) for (head, tail), value in self.rows.items())
+    def matches_model(self) -> None:
+        expected = sorted((prefix, suffix, value) for (prefix, suffix), value in self.rows.items())
         assert list(self.state.scan(b"", b"z")) == expected
         assert list(self.state.scan(b"", b"z", reverse=True)) == sorted(expected, key=lambda row: (-row[0][0], row[1]))
 
 
-TestAgreesWithADict = AgreesWithADict.TestCase
-TestAgreesWithADict.settings = settings(max_examples=30, stateful_step_count=30, deadline=None)
+TestStateStoreModel = StateStoreModel.TestCase
+TestStateStoreModel.settings = settings(max_examples=30, stateful_step_count=30, deadline=None)

@@ -1,4 +1,4 @@
-"""What nodes said of a time, and what then stood there: answers that are known to be right or wrong."""
+"""Tests of the MVCC model, with responses that are known to agree or disagree with the applied versions."""
 
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -33,196 +33,225 @@ from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
 from argosy.txn.requests.resolve import PutTxnRecord, RollbackKey
 from argosy.txn.requests.write import OnePhaseCommit
 
-A, B, C = b"a" * 16, b"b" * 16, b"c" * 16  # attempts
+A, B, C = b"a" * 16, b"b" * 16, b"c" * 16  # transaction ids
 K, L, M = b"\x10k", b"\x10l", b"\x10m"
 
 
-class Rowed:
-    """What a range writes, gathered for a timeline."""
+class RowRecorder:
+    """A fake state store that records the rows that a range writes."""
 
     def __init__(self):
-        self.made = []
+        self.written = []
 
     def put(self, prefix, suffix, value):
-        self.made.append((prefix, suffix, value))
+        self.written.append((prefix, suffix, value))
 
 
-def timeline(*versions, wholes=()):
-    """One that knows of (key, commit, attempt, value), and of attempts and their keys."""
-    view, found = Rowed(), MvccModel()
-    rows = MvccStorage(view)
-    for name, keys in wholes:
+def model_with(*versions, write_sets=()):
+    """Return a model with these (key, commit_ts, txn_id, value) versions, and intents for (txn_id, keys) write sets."""
+    recorder, model = RowRecorder(), MvccModel()
+    rows = MvccStorage(recorder)
+    for name, keys in write_sets:
         for key in keys:
             rows.put_intent(Intent(key, name, 1, 1, 1, keys[0], keys if key == keys[0] else (), True), b"v")
-    for key, commit, name, value in versions:
-        rows.put_version(encode_key(key), commit, name, value)
-    found.record_rows(7, 4, [*view.made, (encode_key(K), b"\x01", None)])
-    return found
+    for key, commit_ts, name, value in versions:
+        rows.put_version(encode_key(key), commit_ts, name, value)
+    model.record_rows(7, 4, [*recorder.written, (encode_key(K), b"\x01", None)])
+    return model
 
 
-def told(found, *answers, span=1):
-    """Everything was said by a host that it listens to; what the host itself was given to send."""
+def respond(model, *exchanges, range_version=1):
+    """Send the (request, response) pairs through a store that the model observes, and return what the store sent."""
     sent = []
-    host = SimpleNamespace(reply=lambda request, answer: sent.append(answer))
-    found.attach(host)
-    for asked, answer in answers:
-        host.reply(Request(1, 1, 7, span, b"", asked, 0.0), answer)
+    store = SimpleNamespace(reply=lambda request, response: sent.append(response))
+    model.attach(store)
+    for message, response in exchanges:
+        store.reply(Request(1, 1, 7, range_version, b"", message, 0.0), response)
     return sent
 
 
 OLD, NEW = (K, 10, A, b"1"), (K, 20, B, b"2")
 GOOD = {
-    "what is passed on from another node": ([OLD], (ProxyRequest(2, 7, 1, b""), Committed(99))),
-    "a read sees the newest below its time": ([OLD, NEW], (ReadRequest((K, L), 15), ReadResponse(15, (b"1", None)))),
-    "a read at the time of its own write, before it": ([OLD, NEW], (ReadRequest((K,), 20), ReadResponse(20, (b"1",)))),
-    "a deletion is nothing": ([OLD, (K, 20, B, None)], (ReadRequest((K,), 30), ReadResponse(30, (None,)))),
-    "a scan": ([OLD, (M, 10, A, b"3")], (ScanRequest(K, b"\x11", 15, 0, 0, False), ScanResponse(15, ((K, b"1"), (M, b"3")), None))),
-    "a part of a scan": ([OLD, (M, 10, A, b"3")], (ScanRequest(K, b"\x11", 15, 1, 0, False), ScanResponse(15, ((K, b"1"),), M))),
-    "a part in reverse": ([OLD, (M, 10, A, b"3")], (ScanRequest(K, b"\x11", 15, 1, 0, True), ScanResponse(15, ((M, b"3"),), L))),
-    "a commit whose reads stand": ([OLD, NEW], (OnePhaseCommit(B, 10, 1, 1, (K,), ((K, M),), ((K, b"2"),)), Committed(20))),
-    "a commit at its S": ([OLD, NEW, (L, 5, C, b"")], (OnePhaseCommit(C, 5, 1, 1, (K,), (), ((L, b""),)), Committed(5))),
+    "a proxied response is ignored": ([OLD], (ProxyRequest(2, 7, 1, b""), Committed(99))),
+    "a read of the latest older version": ([OLD, NEW], (ReadRequest((K, L), 15), ReadResponse(15, (b"1", None)))),
+    "a read at the commit_ts of its own write": ([OLD, NEW], (ReadRequest((K,), 20), ReadResponse(20, (b"1",)))),
+    "a read of a deleted key": ([OLD, (K, 20, B, None)], (ReadRequest((K,), 30), ReadResponse(30, (None,)))),
+    "a scan": (
+        [OLD, (M, 10, A, b"3")],
+        (ScanRequest(K, b"\x11", 15, 0, 0, False), ScanResponse(15, ((K, b"1"), (M, b"3")), None)),
+    ),
+    "a partial scan": (
+        [OLD, (M, 10, A, b"3")], (ScanRequest(K, b"\x11", 15, 1, 0, False), ScanResponse(15, ((K, b"1"),), M)),
+    ),
+    "a partial reverse scan": (
+        [OLD, (M, 10, A, b"3")], (ScanRequest(K, b"\x11", 15, 1, 0, True), ScanResponse(15, ((M, b"3"),), L)),
+    ),
+    "a commit whose reads are unchanged": (
+        [OLD, NEW], (OnePhaseCommit(B, 10, 1, 1, (K,), ((K, M),), ((K, b"2"),)), Committed(20)),
+    ),
+    "a commit at its start_ts": (
+        [OLD, NEW, (L, 5, C, b"")], (OnePhaseCommit(C, 5, 1, 1, (K,), (), ((L, b""),)), Committed(5)),
+    ),
     "a put": ([OLD], (Put(A, 0, K, b"1"), Committed(10))),
-    "no verdict yet": ([OLD], (CheckTxnStatus(K, A, 1, 0.0), TxnStatusResponse(None, None)), (PutTxnRecord(K, A, 1, 9, True), IntentMissing())),
-    "its intent stands": ([OLD], (RollbackKey(K, A, 1, False), RollbackRefused(0))),
+    "no transaction record yet": (
+        [OLD],
+        (CheckTxnStatus(K, A, 1, 0.0), TxnStatusResponse(None, None)),
+        (PutTxnRecord(K, A, 1, 9, True), IntentMissing()),
+    ),
+    "a rollback refused by an intent": ([OLD], (RollbackKey(K, A, 1, False), RollbackRefused(0))),
 }  # fmt: skip
 
 BAD = {
-    "a write below what was read": ([OLD, NEW], (ReadRequest((K,), 25), ReadResponse(25, (b"1",))), "there stands b'2'"),
-    "a read nearby, too": ([OLD, NEW], (FollowerQuery(ReadRequest((K,), 25), False), ReadResponse(25, (b"1",))), "found b'1'"),
-    "a row that a scan missed": ([OLD], (ScanRequest(K, M, 15, 0, 0, False), ScanResponse(15, (), None)), "found None"),
-    "a read that changed": (
-        [OLD, NEW, (L, 30, C, b"")], (OnePhaseCommit(C, 15, 1, 1, (K,), (), ((L, b""),)), Committed(30)), "somebody else wrote",
+    "a write below a read": (
+        [OLD, NEW], (ReadRequest((K,), 25), ReadResponse(25, (b"1",))), "the committed value is b'2'",
     ),
-    "a span that changed": (
+    "a write below a follower read": (
+        [OLD, NEW], (FollowerQuery(ReadRequest((K,), 25), False), ReadResponse(25, (b"1",))), "returned b'1'",
+    ),
+    "a row missing from a scan": (
+        [OLD], (ScanRequest(K, M, 15, 0, 0, False), ScanResponse(15, (), None)), "returned None",
+    ),
+    "a read key changed before the commit": (
+        [OLD, NEW, (L, 30, C, b"")], (OnePhaseCommit(C, 15, 1, 1, (K,), (), ((L, b""),)), Committed(30)),
+        "another transaction wrote",
+    ),
+    "a read span changed before the commit": (
         [OLD, NEW, (L, 30, C, b"")], (CommitRequest(C, 15, 1, 1.0, 0, (), ((K, L),), ((L, b""),)), Committed(30)),
-        "somebody else wrote",
+        "another transaction wrote",
     ),
-    "a commit that is nowhere": ([], (Put(A, 0, K, b"1"), Committed(10)), "never wrote"),
-    "a commit at another time": ([OLD], (Put(A, 0, K, b"1"), Committed(11)), "is committed at 11, and wrote"),
-    "an abort that happened": ([OLD], (Put(A, 0, K, b"1"), TxnAborted()), "is aborted, and wrote"),
-    "a conflict that happened": ([OLD], (OnePhaseCommit(A, 1, 1, 1, (), (), ((K, b"1"),)), ReadConflict(K)), "is aborted"),
+    "a commit without its write": ([], (Put(A, 0, K, b"1"), Committed(10)), "never wrote"),
+    "a commit at another timestamp": ([OLD], (Put(A, 0, K, b"1"), Committed(11)), "committed at 11, but wrote"),
+    "a write despite an abort": ([OLD], (Put(A, 0, K, b"1"), TxnAborted()), "aborted, but wrote"),
+    "a write despite a conflict": (
+        [OLD], (OnePhaseCommit(A, 1, 1, 1, (), (), ((K, b"1"),)), ReadConflict(K)), "aborted, but wrote",
+    ),
 }  # fmt: skip
 
 
 @pytest.mark.parametrize("name", GOOD)
-def test_what_is_so_passes(name):
-    versions, *answers = GOOD[name]
-    found = timeline(*versions)
-    assert told(found, *answers) == [answer for _, answer in answers]
-    found.check()
+def test_correct_response_passes(name):
+    versions, *exchanges = GOOD[name]
+    model = model_with(*versions)
+    assert respond(model, *exchanges) == [response for _, response in exchanges]
+    model.check()
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_what_is_not_so_is_found(name):
-    versions, answer, why = BAD[name]
-    found = timeline(*versions)
-    told(found, answer)
-    with pytest.raises(Violation, match=why):
-        found.check()
+def test_incorrect_response_is_detected(name):
+    versions, response, error = BAD[name]
+    model = model_with(*versions)
+    respond(model, response)
+    with pytest.raises(Violation, match=error):
+        model.check()
 
 
-def test_an_attempt_has_one_fate():
-    found = timeline()
-    told(
-        found,
+def test_transaction_has_only_one_outcome():
+    model = model_with()
+    respond(
+        model,
         (CheckTxnStatus(K, A, 1, 0.0), TxnStatusResponse(5, None)),
         (RollbackKey(K, A, 1, False), RollbackRefused(5)),
     )
-    with pytest.raises(Violation, match="is committed at 5, and later is aborted"):
-        told(found, (RollbackKey(K, A, 1, False), RolledBack()))
-    with pytest.raises(Violation, match="is committed at 5, and later is committed at 6"):
-        told(found, (PutTxnRecord(K, A, 1, 6, False), TxnRecordResponse(6)))
+    with pytest.raises(Violation, match="was committed at 5, and later was aborted"):
+        respond(model, (RollbackKey(K, A, 1, False), RolledBack()))
+    with pytest.raises(Violation, match="was committed at 5, and later was committed at 6"):
+        respond(model, (PutTxnRecord(K, A, 1, 6, False), TxnRecordResponse(6)))
 
 
-def test_an_attempt_writes_all_or_nothing_and_once():
-    timeline((K, 5, A, b""), (L, 5, A, b""), wholes=[(A, (K, L)), (B, (M, M + b"2"))]).check()
+def test_transaction_writes_all_of_its_keys_once_or_none():
+    model_with((K, 5, A, b""), (L, 5, A, b""), write_sets=[(A, (K, L)), (B, (M, M + b"2"))]).check()
     with pytest.raises(Violation, match="but never wrote"):
-        timeline((K, 5, A, b""), wholes=[(A, (K, L))]).check()
-    with pytest.raises(Violation, match=r"is committed at 5, and wrote .* at 6"):
-        timeline((K, 5, A, b""), (K, 6, A, b"")).check()
+        model_with((K, 5, A, b""), write_sets=[(A, (K, L))]).check()
+    with pytest.raises(Violation, match=r"committed at 5, but wrote .* at 6"):
+        model_with((K, 5, A, b""), (K, 6, A, b"")).check()
 
 
-def test_rows_count_once_and_those_of_group_0_do_not():
-    found = timeline(OLD)
-    view = Rowed()
-    MvccStorage(view).put_version(encode_key(K), 12, B, b"2")
-    found.record_rows(7, 4, view.made)
-    found.record_rows(0, 9, view.made)
-    told(found, (ReadRequest((K,), 15), ReadResponse(15, (b"1",))))
-    found.check()
+def test_reapplied_rows_and_placement_driver_rows_are_ignored():
+    model = model_with(OLD)
+    recorder = RowRecorder()
+    MvccStorage(recorder).put_version(encode_key(K), 12, B, b"2")
+    model.record_rows(7, 4, recorder.written)
+    model.record_rows(0, 9, recorder.written)
+    respond(model, (ReadRequest((K,), 15), ReadResponse(15, (b"1",))))
+    model.check()
 
 
-def intent(found, group, index, start, key=K):
-    view = Rowed()
-    MvccStorage(view).put_intent(Intent(key, A, start, 1, start, key, (), True), b"v")
-    found.record_rows(group, index, view.made)
+def apply_intent(model, group, index, start_ts, key=K):
+    recorder = RowRecorder()
+    MvccStorage(recorder).put_intent(Intent(key, A, start_ts, 1, start_ts, key, (), True), b"v")
+    model.record_rows(group, index, recorder.written)
 
 
-def test_what_is_closed_takes_no_intent():
-    found = timeline()
-    told(found, (RaiseMinStartTs(10), Done()))
-    intent(found, 7, 5, 9)  # in the entry before
-    intent(found, 7, 6, 11)
-    intent(found, 8, 1, 10)
-    with pytest.raises(Violation, match="group 7 is closed, and takes an intent of 10"):
-        intent(found, 7, 7, 10)
+def test_intent_at_or_below_min_start_ts_is_detected():
+    model = model_with()
+    respond(model, (RaiseMinStartTs(10), Done()))
+    apply_intent(model, 7, 5, 9)  # This entry precedes the one that raised min_start_ts.
+    apply_intent(model, 7, 6, 11)
+    apply_intent(model, 8, 1, 10)
+    with pytest.raises(
+        Violation, match=r"group 7 accepted an intent on .* whose start_ts 10 is at or below its min_start_ts"
+    ):
+        apply_intent(model, 7, 7, 10)
 
 
-def test_who_applies_more_at_once_than_was_applied_before_makes_only_the_last_rows_anew():
-    """A leader closed its range and died; the next one applies the same entries together with one of its own."""
-    found, view = timeline(), Rowed()
-    rows = MvccStorage(view)
+def test_only_new_rows_of_an_overlapping_batch_are_checked():
+    """A leader raises min_start_ts and dies. Its successor applies the same entries in one batch with a new entry."""
+    model, recorder = model_with(), RowRecorder()
+    rows = MvccStorage(recorder)
     rows.put_intent(Intent(K, A, 9, 1, 9, K, (), True), b"v")
-    found.record_rows(7, 5, view.made, 4)
-    told(found, (RaiseMinStartTs(10), Done()))
-    found.record_rows(7, 6, [], 5)
-    found.record_rows(7, 7, view.made, 4)
+    model.record_rows(7, 5, recorder.written, 4)
+    respond(model, (RaiseMinStartTs(10), Done()))
+    model.record_rows(7, 6, [], 5)
+    model.record_rows(7, 7, recorder.written, 4)
     rows.put_intent(Intent(L, A, 9, 1, 9, K, (), True), b"v")
-    with pytest.raises(Violation, match=r"is closed, and takes an intent of 9 on .*l"):
-        found.record_rows(7, 8, view.made, 4)
+    with pytest.raises(Violation, match=r"accepted an intent on .*l' whose start_ts 9 is at or below its min_start_ts"):
+        model.record_rows(7, 8, recorder.written, 4)
 
 
-def test_what_is_safe_holds_no_intent():
-    found = timeline()
-    intent(found, 8, 1, 10)
-    told(found, (RaiseSafePoint(9), Done()))
-    with pytest.raises(Violation, match="all up to 10 is called safe, but an intent of then stands"):
-        told(found, (RaiseSafePoint(10), Done()))
-    found.record_rows(8, 2, [(encode_key(K), b"\x01", None)])
-    told(found, (RaiseSafePoint(10), Done()))
-    with pytest.raises(Violation, match="group 9 is closed"):
-        intent(found, 9, 1, 10)
+def test_intent_at_or_below_the_safe_point_is_detected():
+    model = model_with()
+    apply_intent(model, 8, 1, 10)
+    respond(model, (RaiseSafePoint(9), Done()))
+    with pytest.raises(Violation, match="the safe point was raised to 10, but an older intent remains"):
+        respond(model, (RaiseSafePoint(10), Done()))
+    model.record_rows(8, 2, [(encode_key(K), b"\x01", None)])
+    respond(model, (RaiseSafePoint(10), Done()))
+    with pytest.raises(Violation, match="group 9 accepted an intent"):
+        apply_intent(model, 9, 1, 10)
 
 
-def test_nobody_writes_under_the_intent_of_another():
-    timeline((K, 10, A, b"1"), (M, 10, B, b"1"), wholes=[(A, (K, L))])
-    with pytest.raises(Violation, match=f"{B.hex()} writes .* under the intent of {A.hex()}"):
-        timeline((L, 10, B, None), wholes=[(A, (K, L))])
+def test_write_under_another_transactions_intent_is_detected():
+    model_with((K, 10, A, b"1"), (M, 10, B, b"1"), write_sets=[(A, (K, L))])
+    with pytest.raises(Violation, match=f"{B.hex()} wrote .* under the intent of {A.hex()}"):
+        model_with((L, 10, B, None), write_sets=[(A, (K, L))])
 
 
-def test_who_is_barred_from_a_key_puts_no_intent_there():
-    found = timeline()
-    told(found, (RollbackKey(K, A, 1, False), RolledBack()))
-    intent(found, 7, 5, 9)  # applied together with the bar, which came after it had been settled
-    intent(found, 7, 6, 9, key=L)
-    with pytest.raises(Violation, match="is barred from"):
-        intent(found, 7, 7, 9)
+def test_intent_after_a_rollback_record_is_detected():
+    model = model_with()
+    respond(model, (RollbackKey(K, A, 1, False), RolledBack()))
+    apply_intent(
+        model, 7, 5, 9
+    )  # This intent was resolved before the rollback record, and is applied in the same batch.
+    apply_intent(model, 7, 6, 9, key=L)
+    with pytest.raises(Violation, match="despite its rollback record"):
+        apply_intent(model, 7, 7, 9)
 
 
-def test_m4_a_write_that_stands_is_not_sent_anew_to_a_changed_range():
-    found, write = timeline(), OnePhaseCommit(A, 5, 5, 5, (), (), ((K, b"v"),))
-    told(found, (write, Committed(5)), (write, Committed(5)))
-    with pytest.raises(Violation, match="sent again after its range has changed"):
-        told(found, (write, Committed(5)), span=2)
+def test_m4_committed_write_is_not_resent_after_a_range_change():
+    model, write = model_with(), OnePhaseCommit(A, 5, 5, 5, (), (), ((K, b"v"),))
+    respond(model, (write, Committed(5)), (write, Committed(5)))
+    with pytest.raises(Violation, match="sent again after its range changed"):
+        respond(model, (write, Committed(5)), range_version=2)
 
 
 @pytest.mark.parametrize(
-    ("copies", "read", "verdicts", "right"), [(2, L, 0, 0), (1, L, 0, 1), (2, K, 0, 1), (2, L, 1, 1)]
+    ("prewrites", "read", "records", "valid"), [(2, L, 0, 0), (1, L, 0, 1), (2, K, 0, 1), (2, L, 1, 1)]
 )
-def test_c4_who_has_missed_an_answer_and_read_more_than_he_wrote_takes_a_verdict(copies, read, verdicts, right):
-    found = timeline((K, 5, A, b"v"))
-    told(found, *copies * [(SimpleNamespace(id=A, writes=((K, b"v", False),)), PrewriteResponse((5,)))])
-    told(found, *verdicts * [(PutTxnRecord(K, A, 5, 5, True), TxnRecordResponse(5))])
-    told(found, (CommitRequest(A, 5, 5, 1.0, 0, (read,), (), ((K, b"v"),)), Committed(5)))
-    with nullcontext() if right else pytest.raises(Violation, match="without a verdict"):
-        found.check()
+def test_c4_lost_prewrite_response_requires_a_transaction_record(prewrites, read, records, valid):
+    """The record is required only if the read set contains a key outside the write set."""
+    model = model_with((K, 5, A, b"v"))
+    respond(model, *prewrites * [(SimpleNamespace(txn_id=A, writes=((K, b"v", False),)), PrewriteResponse((5,)))])
+    respond(model, *records * [(PutTxnRecord(K, A, 5, 5, True), TxnRecordResponse(5))])
+    respond(model, (CommitRequest(A, 5, 5, 1.0, 0, (read,), (), ((K, b"v"),)), Committed(5)))
+    with nullcontext() if valid else pytest.raises(Violation, match="without a transaction record"):
+        model.check()

@@ -22,6 +22,7 @@ from argosy.bench.workloads.distributions import uniform
 from argosy.bench.workloads.keys import KEY_SPACE_SIZE, numeric_key, split_keys
 from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, MoveReplica, RangeStatus
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.testing.checkers.history import Outcome
@@ -124,8 +125,8 @@ class EventScenario:
             time.sleep(self._params.calm)
 
     def _first_range(self) -> RangeStatus:
-        """Return the first range whose end key is above `numeric_key(0)`."""
-        return next(each for each in self._cluster.ranges() if each.descriptor.end > numeric_key(0))
+        """Return the range that holds the lowest record key. Descriptors hold keys with their key space prefix."""
+        return next(each for each in self._cluster.ranges() if each.descriptor.end > USER_SPACE + numeric_key(0))
 
     def _split(self) -> None:
         self._cluster.split_at([numeric_key(KEY_SPACE_SIZE // self._params.ranges // 2)], EVENT_SECONDS_MAX)

@@ -72,7 +72,7 @@ def wait_for_writes(db: argosy.Database, megabytes: int) -> None:
 
 
 def embedded(directory: Path) -> None:
-    """A node that fills its own disk keeps its reserve, and deletes make room."""
+    """A node that fills its own disk keeps its reserve, and deletes free space."""
     disk = mount(directory / "disk", 48)
     with argosy.open(disk / "data", retention_seconds=RETENTION_SECONDS) as db:
         written = write_until_full(partial(put_large, db), disk)
@@ -82,11 +82,13 @@ def embedded(directory: Path) -> None:
         db.delete(key(0))
         delete_many(db, range(1, written // 2))
         wait_for_writes(db, megabytes=5)
-        assert [found for found, _ in db.scan("0", "9")] == [key(number) for number in range(written // 2, written)]
+        assert [stored_key for stored_key, _ in db.scan("0", "9")] == [
+            key(number) for number in range(written // 2, written)
+        ]
 
 
 def overrun(directory: Path) -> None:
-    """A node whose disk has no free block restarts again and again, deletes, and takes writes afterwards."""
+    """A node whose disk has no free block can restart repeatedly, delete data, and accept writes afterwards."""
     disk = mount(directory / "disk", 48)
     with argosy.open(disk / "data") as db:
         written = write_until_full(partial(put_large, db), disk)
@@ -99,7 +101,7 @@ def overrun(directory: Path) -> None:
     with argosy.open(disk / "data", retention_seconds=RETENTION_SECONDS) as db:
         delete_many(db, range(written - 1))
         wait_for_writes(db, megabytes=5)
-        assert [found for found, _ in db.scan("0", "9")] == [key(written - 1)]
+        assert [stored_key for stored_key, _ in db.scan("0", "9")] == [key(written - 1)]
 
 
 def small_rows(directory: Path) -> None:
@@ -116,7 +118,7 @@ def small_rows(directory: Path) -> None:
 
 
 def fragmented(directory: Path) -> None:
-    """Free pages that are too scattered for large values do not lure a node beyond its reserve."""
+    """Free pages that are too scattered for large values do not make a node use up its reserve."""
     disk = mount(directory / "disk", 48)
     with argosy.open(disk / "data", retention_seconds=RETENTION_SECONDS) as db:
         written = write_until_full(partial(put_large, db), disk)
@@ -167,7 +169,7 @@ def cluster(directory: Path) -> None:
             assert sum(1 for _ in db.scan()) == written
             delete_many(db, range(100, written))
             wait_for_writes(db, megabytes=5)
-            assert [found for found, _ in db.scan("0", "9")] == [key(number) for number in range(100)]
+            assert [stored_key for stored_key, _ in db.scan("0", "9")] == [key(number) for number in range(100)]
         nodes.wait_healthy(3, RESUME_SECONDS)
         subprocess.run(["umount", "--lazy", *map(str, disks)], check=True)
 

@@ -1,4 +1,4 @@
-"""A node that cannot start says why in one line; a node that runs shrugs bad bytes off."""
+"""Bad input to a real node: a startup error is one line, and garbage on the port does not affect a running node."""
 
 import random
 import signal
@@ -17,9 +17,9 @@ SECONDS = 30.0
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as made:
-        made.start(1)
-        yield made
+    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as cluster:
+        cluster.start(1)
+        yield cluster
 
 
 def start(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -27,26 +27,26 @@ def start(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False)
 
 
-def last_line(done: subprocess.CompletedProcess[str]) -> str:
-    assert done.returncode == 1
-    assert "Traceback" not in done.stderr
-    return done.stderr.splitlines()[-1]
+def last_line(result: subprocess.CompletedProcess[str]) -> str:
+    assert result.returncode == 1
+    assert "Traceback" not in result.stderr
+    return result.stderr.splitlines()[-1]
 
 
-def test_a_port_in_use(cluster, tmp_path):
+def test_port_in_use_is_reported(cluster, tmp_path):
     line = last_line(start("--data", str(tmp_path / "other"), "--listen", cluster.addresses[0]))
     assert cluster.addresses[0] in line
     assert "in use" in line
 
 
-def test_a_directory_in_use(cluster):
+def test_data_directory_in_use_is_reported(cluster):
     data = str(cluster.directory / "n1")
     line = last_line(start("--data", data, "--listen", f"127.0.0.1:{free_ports(1)[0]}"))
     assert data in line
     assert "in use" in line
 
 
-def test_a_directory_of_something_else(tmp_path):
+def test_unrelated_directory_is_rejected_and_left_intact(tmp_path):
     (tmp_path / "letters").mkdir()
     (tmp_path / "letters" / "to-anna.txt").write_text("Dear Anna")
     line = last_line(start("--data", str(tmp_path / "letters"), "--listen", f"127.0.0.1:{free_ports(1)[0]}"))
@@ -54,7 +54,7 @@ def test_a_directory_of_something_else(tmp_path):
     assert (tmp_path / "letters" / "to-anna.txt").read_text() == "Dear Anna"
 
 
-def test_a_directory_of_another_cluster_stays_there(cluster, tmp_path):
+def test_join_does_not_move_node_to_another_cluster(cluster, tmp_path):
     with argosy.open(tmp_path / "data") as db:
         db[b"mine"] = b"here"
     address = f"127.0.0.1:{free_ports(1)[0]}"
@@ -65,7 +65,7 @@ def test_a_directory_of_another_cluster_stays_there(cluster, tmp_path):
             assert db[b"mine"] == b"here"
         process.terminate()
         assert process.wait(SECONDS) == 0
-    assert "is a node of cluster" in line
+    assert "already belongs to cluster" in line
     assert [each.address for each in cluster.nodes()] == cluster.addresses
 
 
@@ -78,20 +78,20 @@ GARBAGE = {
 
 
 @pytest.mark.parametrize("name", GARBAGE)
-def test_garbage_on_the_port_ends_that_connection_only(cluster, name):
+def test_garbage_closes_only_its_own_connection(cluster, name):
     host, port = cluster.addresses[0].split(":")
-    with socket.create_connection((host, int(port)), SECONDS) as stranger:
-        stranger.sendall(GARBAGE[name])
-        stranger.shutdown(socket.SHUT_WR)
-        while stranger.recv(4096):
-            pass  # a refusal in words is allowed; the end must come
+    with socket.create_connection((host, int(port)), SECONDS) as connection:
+        connection.sendall(GARBAGE[name])
+        connection.shutdown(socket.SHUT_WR)
+        while connection.recv(4096):
+            pass  # The node may send an error message, but it must close the connection.
     with argosy.connect(cluster.addresses[0]) as db:
         db[b"still"] = b"here"
         assert db[b"still"] == b"here"
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_stops_a_node_cleanly(cluster, number):
+def test_signal_stops_node_cleanly(cluster, number):
     with argosy.connect(cluster.addresses[0]) as db:
         db[b"key"] = b"value"
     process = cluster.processes[0]

@@ -1,4 +1,4 @@
-"""Small pieces of the suite on real processes: the rows that come out, and an end by Ctrl-C that leaves nothing."""
+"""Short benchmark runs on real processes: the result rows, and cleanup after Ctrl-C."""
 
 import json
 import os
@@ -11,9 +11,9 @@ from argosy.bench.results import console
 from argosy.bench.scenarios import ycsb
 
 
-def test_a_mix_is_measured_and_every_read_is_verified():
-    shape = ycsb.YcsbParams(("D", "F"), nodes=1, connections=1, inflight=2, ranges=1, records=100, seconds=0.1, runs=1)
-    rows = list(ycsb.run(shape, lambda text: None))
+def test_ycsb_mixes_are_measured_and_verified():
+    params = ycsb.YcsbParams(("D", "F"), nodes=1, connections=1, inflight=2, ranges=1, records=100, seconds=0.1, runs=1)
+    rows = list(ycsb.run(params, lambda text: None))
     assert [row["operation"] for row in rows] == ["ycsb-D", "ycsb-F"]
     for row in rows:
         assert row["per_second"] > 0
@@ -22,14 +22,14 @@ def test_a_mix_is_measured_and_every_read_is_verified():
         assert "per_second" in console.flatten_row(row)
 
 
-def test_ctrl_c_reports_what_was_measured_and_ends_the_nodes(tmp_path):
+def test_ctrl_c_writes_partial_report_and_stops_nodes(tmp_path):
     command = [sys.executable, "-m", "bench", "suite", "--only", "ycsb", "--only", "idle", "--output", str(tmp_path)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
         nodes: list[int] = []
         for line in process.stderr:
             nodes = child_pids(process.pid) or nodes
-            if "records are loaded" in line:
+            if "loading the records" in line:
                 process.send_signal(signal.SIGINT)
                 break
         process.communicate()
@@ -37,5 +37,5 @@ def test_ctrl_c_reports_what_was_measured_and_ends_the_nodes(tmp_path):
     assert nodes
     assert not any(os.path.exists(f"/proc/{node}") for node in nodes)
     notes = [json.loads(line).get("note") for line in (tmp_path / "results.json").read_text().splitlines()]
-    assert notes == [None, "Stopped in the middle.", "Not measured: the run was stopped before."]
-    assert "Stopped in the middle." in (tmp_path / "report.html").read_text()
+    assert notes == [None, "Interrupted before the section was complete.", "Not measured: the run was interrupted."]
+    assert "Interrupted before the section was complete." in (tmp_path / "report.html").read_text()

@@ -1,4 +1,4 @@
-"""The workloads of the simulator on three real processes, one of which is killed in the middle and comes back."""
+"""The simulator's workloads on three real processes, one of which is killed and restarted during the run."""
 
 import pytest
 
@@ -8,7 +8,7 @@ OPERATIONS = 150
 
 
 @pytest.mark.parametrize("workload", ["bank", "lists", "sql"])
-def test_clients_of_real_nodes_see_what_was_promised(workload):
+def test_workload_passes_its_checks_despite_node_kill(workload):
     row = run(CheckParams(workload, clients=4, operations=OPERATIONS, kill=True))
     assert row["operations"] == OPERATIONS
     assert row["committed"] > OPERATIONS // 2

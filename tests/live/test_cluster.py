@@ -1,4 +1,4 @@
-"""Three real processes: what was acknowledged outlives kill -9."""
+"""A cluster of three real processes: acknowledged writes survive kill -9, restarts and address changes."""
 
 import threading
 
@@ -17,13 +17,13 @@ WRITERS = 4
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as made:
-        made.start(3)
-        yield made
+    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as cluster:
+        cluster.start(3)
+        yield cluster
 
 
 class Writer(threading.Thread):
-    """Counts up under a key of its own; `acknowledged` is the last value that was answered."""
+    """A thread that writes rising numbers to its own key. `acknowledged` is the last value that was acknowledged."""
 
     def __init__(self, address: str, name: bytes) -> None:
         super().__init__()
@@ -48,22 +48,22 @@ def wait_for_progress(writers: list[Writer]) -> None:
     for each in writers:
         each.progress.clear()
     for each in writers:
-        assert each.progress.wait(30.0), f"{each.key!r} writes nothing any more"
+        assert each.progress.wait(30.0), f"the writer of {each.key!r} makes no progress"
 
 
-def leader_place(cluster: ProcessCluster) -> int:
+def leader_slot(cluster: ProcessCluster) -> int:
     return cluster.slot_of(cluster.request(ListRanges(USER_SPACE, 1)).ranges[0].leader)
 
 
-def test_no_acknowledged_write_is_lost_when_the_leader_is_killed(cluster):
+def test_acknowledged_writes_survive_leader_kill(cluster):
     writers = [Writer(cluster.address(), b"writer-%d" % number) for number in range(WRITERS)]
     for each in writers:
         each.start()
     wait_for_progress(writers)
-    place = leader_place(cluster)
-    cluster.kill(place)
+    slot = leader_slot(cluster)
+    cluster.kill(slot)
     wait_for_progress(writers)
-    cluster.restart(place)
+    cluster.restart(slot)
     cluster.wait_healthy(3)
     wait_for_progress(writers)
     for each in writers:
@@ -75,59 +75,61 @@ def test_no_acknowledged_write_is_lost_when_the_leader_is_killed(cluster):
             assert each.acknowledged <= int(db[each.key]) <= each.sent
 
 
-def test_a_node_that_is_stopped_hands_on_what_it_leads(cluster):
-    place = leader_place(cluster)
-    cluster.processes[place - 1].terminate()
-    assert cluster.processes[place - 1].wait(30.0) == 0
-    assert "handed on what this node led" in (cluster.directory / f"n{place}.log").read_text()
-    assert CliRunner().invoke(main, ["status", "--at", cluster.address()]).exit_code == 1, "one is away, and it is told"
-    cluster.restart(place, "--label", "host=b")
+def test_stopping_node_transfers_its_leaderships(cluster):
+    slot = leader_slot(cluster)
+    cluster.processes[slot - 1].terminate()
+    assert cluster.processes[slot - 1].wait(30.0) == 0
+    assert "transferred leaderships to other nodes" in (cluster.directory / f"n{slot}.log").read_text()
+    assert CliRunner().invoke(main, ["status", "--at", cluster.address()]).exit_code == 1, (
+        "status reports the missing node"
+    )
+    cluster.restart(slot, "--label", "host=b")
     cluster.wait_healthy(3)
 
-    def labelled() -> bool:  # it counts as alive by its link, a moment before its first report
-        return {each.address: each.labels for each in cluster.nodes()}[cluster.addresses[place - 1]] == (("host", "b"),)
+    def labelled() -> bool:  # The node counts as live once it is connected, shortly before its first heartbeat.
+        return {each.address: each.labels for each in cluster.nodes()}[cluster.addresses[slot - 1]] == (("host", "b"),)
 
     wait_for("the node's new label", labelled)
 
 
-def test_a_leader_moves_on_order(cluster):
-    found = cluster.ranges()[0]
-    target = next(each.node for each in found.descriptor.replicas if each.node != found.leader)
+def test_move_command_transfers_leadership(cluster):
+    first_range = cluster.ranges()[0]
+    target = next(each.node for each in first_range.descriptor.replicas if each.node != first_range.leader)
 
     def moved() -> bool:
-        order = ["move", str(found.descriptor.group_id), str(target), "--at", cluster.address()]
-        return CliRunner().invoke(main, order).exit_code == 0 and cluster.ranges()[0].leader == target
+        arguments = ["move", str(first_range.descriptor.group_id), str(target), "--at", cluster.address()]
+        return CliRunner().invoke(main, arguments).exit_code == 0 and cluster.ranges()[0].leader == target
 
     wait_for("the leader to move", moved)
 
 
-def test_all_nodes_killed_at_once_come_back_with_everything(cluster):
+def test_data_survives_killing_all_nodes(cluster):
     with argosy.connect(cluster.address()) as db:
         db.batch((b"%04d" % number, b"v%d" % number) for number in range(1000))
-    for place in (1, 2, 3):
-        cluster.kill(place)
-    for place in (1, 2, 3):
-        cluster.restart(place)
+    for slot in (1, 2, 3):
+        cluster.kill(slot)
+    for slot in (1, 2, 3):
+        cluster.restart(slot)
     cluster.wait_healthy(3)
     with argosy.connect(cluster.address()) as db:
         assert dict(db.scan("0", "1")) == {b"%04d" % number: b"v%d" % number for number in range(1000)}
 
 
-def test_nodes_that_have_all_moved_find_each_other_by_one_address(cluster):
+def test_cluster_reforms_after_all_addresses_change(cluster):
     with argosy.connect(cluster.address()) as db:
         db["moved"] = b"not yet"
-    for place in (1, 2, 3):
-        cluster.kill(place)
+    for slot in (1, 2, 3):
+        cluster.kill(slot)
     cluster.addresses = [f"127.0.0.1:{port}" for port in free_ports(3)]
-    for place in (3, 2, 1):
-        cluster.restart(place, "--join", cluster.addresses[0])
+    for slot in (3, 2, 1):
+        cluster.restart(slot, "--join", cluster.addresses[0])
     cluster.wait_healthy(3)
     with argosy.connect(cluster.address()) as db:
         assert db["moved"] == b"not yet"
 
 
-def test_the_nearest_replica_answers_reads_and_snapshots(cluster):
-    other = next(place for place in (1, 2, 3) if place != leader_place(cluster))
+def test_nearest_replica_serves_reads_and_snapshots(cluster):
+    other = next(slot for slot in (1, 2, 3) if slot != leader_slot(cluster))
     with argosy.connect(cluster.addresses[other - 1], reads="nearest") as db:
         for number in range(50):
             db["nearby"] = b"%d" % number

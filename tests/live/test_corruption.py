@@ -1,4 +1,4 @@
-"""Real nodes with corrupt data: the cluster replaces the damaged replica, and a lone node ends with one error."""
+"""Real nodes with corrupt data: a cluster replaces the damaged replica, and a single node exits with one error."""
 
 import json
 
@@ -19,10 +19,10 @@ def cli(cluster: ProcessCluster, *arguments: str):
     return CliRunner().invoke(main, [*arguments, "--at", cluster.address()])
 
 
-def stop(cluster: ProcessCluster, place: int):
-    cluster.processes[place - 1].terminate()
-    assert cluster.processes[place - 1].wait(60) == 0
-    return cluster.directory / f"n{place}" / "state"
+def stop(cluster: ProcessCluster, slot: int):
+    cluster.processes[slot - 1].terminate()
+    assert cluster.processes[slot - 1].wait(60) == 0
+    return cluster.directory / f"n{slot}" / "state"
 
 
 def replica_id(cluster: ProcessCluster, node: int) -> int:
@@ -69,14 +69,14 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
             assert dict(db.scan()) == ROWS
 
 
-@pytest.mark.parametrize("harm", [corruption.flip_value, corruption.lose_row])
-def test_a_lone_node_ends_with_one_error_and_does_not_start_as_healthy(tmp_path, harm):
+@pytest.mark.parametrize("corrupt", [corruption.flip_value, corruption.lose_row])
+def test_corrupt_single_node_exits_and_refuses_to_restart(tmp_path, corrupt):
     with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(1)
         with argosy.connect(cluster.address()) as db:
             db.batch(ROWS.items())
-        harm(stop(cluster, 1), VICTIM)
-        for _ in range(2):  # The scrub finds the damage, and the second start knows of it.
+        corrupt(stop(cluster, 1), VICTIM)
+        for _ in range(2):  # The scrub finds the damage, and the second start finds its record.
             cluster.restart(1)
             assert cluster.processes[0].wait(60) == 1
             log = (cluster.directory / "n1.log").read_text()

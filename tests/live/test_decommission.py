@@ -1,4 +1,4 @@
-"""Real processes: a node is drained, and one goes for ever, with everything still there."""
+"""Draining and decommissioning a real node without losing data."""
 
 import json
 
@@ -14,13 +14,13 @@ ROWS = {b"%04d" % number: b"v%d" % number for number in range(1000)}
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as made:
-        made.start(4)
-        with argosy.connect(made.address()) as db:
+    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as cluster:
+        cluster.start(4)
+        with argosy.connect(cluster.address()) as db:
             db.batch(ROWS.items())
-        made.split_at([b"%04d" % number for number in range(100, 1000, 100)])
-        made.wait_healthy(4)
-        yield made
+        cluster.split_at([b"%04d" % number for number in range(100, 1000, 100)])
+        cluster.wait_healthy(4)
+        yield cluster
 
 
 def run(cluster: ProcessCluster, *command: str, code: int = 0):
@@ -34,31 +34,31 @@ def rows(cluster: ProcessCluster) -> dict[bytes, bytes]:
         return dict(db.scan("0", "1"))
 
 
-def test_a_drained_node_can_be_stopped_and_comes_back(cluster):
-    place = cluster.slot_of(1)
-    assert "leads nothing" in run(cluster, "drain", "1", "--yes")
-    found = {each.node: each for each in cluster.nodes()}[1]
-    assert (found.state, found.leaders) == ("draining", 0)
-    cluster.processes[place - 1].terminate()
-    assert cluster.processes[place - 1].wait(START_SECONDS_MAX) == 0
+def test_drained_node_can_stop_and_rejoin(cluster):
+    slot = cluster.slot_of(1)
+    assert "has no leaders left" in run(cluster, "drain", "1", "--yes")
+    status = {each.node: each for each in cluster.nodes()}[1]
+    assert (status.state, status.leaders) == ("draining", 0)
+    cluster.processes[slot - 1].terminate()
+    assert cluster.processes[slot - 1].wait(START_SECONDS_MAX) == 0
     assert rows(cluster) == ROWS
-    cluster.restart(place)
+    cluster.restart(slot)
     wait_for("the drain to end", lambda: {each.node: each.state for each in cluster.nodes()}[1] == "up")
     cluster.wait_healthy(4)
 
 
-def test_a_node_goes_for_ever_and_nothing_is_lost(cluster):
-    place = cluster.slot_of(1)
+def test_decommission_removes_node_without_data_loss(cluster):
+    slot = cluster.slot_of(1)
     plan = json.loads(run(cluster, "decommission", "1", "--plan", "--json"))
     assert plan["possible"] and plan["replicas"] > 0
-    assert "nothing was done" in run(cluster, "decommission", "1", code=3)
-    assert "node 1 is removed" in run(cluster, "decommission", "1", "--yes")
-    assert cluster.processes[place - 1].wait(START_SECONDS_MAX) == 0, "its process ends by itself, and well"
+    assert "nothing was changed" in run(cluster, "decommission", "1", code=3)
+    assert "node 1 has been removed" in run(cluster, "decommission", "1", "--yes")
+    assert cluster.processes[slot - 1].wait(START_SECONDS_MAX) == 0, "the process exits by itself, with status 0"
     cluster.wait_healthy(3)
     assert rows(cluster) == ROWS
     with argosy.connect(cluster.address()) as db:
         db["0000"] = b"again"
         assert db["0000"] == b"again"
     assert "cannot be decommissioned" in run(cluster, "decommission", "2", "--yes", code=1)
-    cluster.restart(place)
-    assert cluster.processes[place - 1].wait(START_SECONDS_MAX) == 0, "on its old directory it is told so again"
+    cluster.restart(slot)
+    assert cluster.processes[slot - 1].wait(START_SECONDS_MAX) == 0, "a restart on the old data directory exits too"

@@ -1,4 +1,4 @@
-"""Real processes whose disk is full for a while: they stay up, lose nothing, and go on by themselves."""
+"""Real nodes whose disk is temporarily full: they stay up, lose nothing, and resume by themselves."""
 
 import shutil
 import subprocess
@@ -20,25 +20,25 @@ SECONDS = 120.0
 
 @pytest.fixture
 def cluster(tmp_path):
-    with ProcessCluster(str(tmp_path)) as made:
-        made.start(1)
-        yield made
+    with ProcessCluster(str(tmp_path)) as cluster:
+        cluster.start(1)
+        yield cluster
 
 
-def sizes(cluster: ProcessCluster) -> int:
-    """The size of the largest of a node's files."""
+def largest_file_size(cluster: ProcessCluster) -> int:
+    """Return the size of the node's largest data file."""
     return max(each.stat().st_size for each in (cluster.directory / "n1").rglob("data.mdb"))
 
 
-def limit(cluster: ProcessCluster, size: int) -> None:
-    """No file of the node, nor of its writer, grows beyond this size; -1: as before."""
+def limit_node_files(cluster: ProcessCluster, size: int) -> None:
+    """Limit the file size for the node and its writer process. A size of -1 lifts the limit."""
     process = cluster.processes[0].pid
     for each in (process, *child_pids(process)):
         limit_file_size(each, size)
 
 
 def write_until_full(db: argosy.Database) -> tuple[dict[bytes, bytes], int]:
-    """What was acknowledged, and the number of the first write that was not."""
+    """Write until a write fails. Returns the acknowledged rows and the number of the failed write."""
     acknowledged: dict[bytes, bytes] = {}
     for number in range(10_000):
         key = b"%05d" % number
@@ -50,38 +50,38 @@ def write_until_full(db: argosy.Database) -> tuple[dict[bytes, bytes], int]:
     raise AssertionError("the disk was never full")
 
 
-def test_a_node_whose_files_cannot_grow_waits_and_goes_on(cluster):
+def test_node_resumes_after_file_size_limit_is_lifted(cluster):
     with argosy.connect(cluster.addresses[0]) as db:
         db._core.timeout = 2.0
         db[b"key"] = b"value"
-        limit(cluster, sizes(cluster) + (1 << 20))
+        limit_node_files(cluster, largest_file_size(cluster) + (1 << 20))
         acknowledged, first = write_until_full(db)
         assert cluster.processes[0].poll() is None, "the node is up"
-        assert db[b"key"] == b"value", "and serves reads"
-        limit(cluster, -1)
+        assert db[b"key"] == b"value", "the node serves reads"
+        limit_node_files(cluster, -1)
 
         def written() -> bool:
             db.put(b"%05d" % first, VALUE)
             return True
 
         db._core.timeout = 10.0
-        wait_for("a write after room was made", written)
+        wait_for("a write after the limit is lifted", written)
         assert dict(db.scan("0", "9")) == {**acknowledged, b"%05d" % first: VALUE}
     assert acknowledged
 
 
-def test_a_node_that_is_killed_without_room_has_everything_when_there_is_some(cluster):
+def test_node_killed_on_full_disk_keeps_acknowledged_writes(cluster):
     with argosy.connect(cluster.addresses[0]) as db:
         db._core.timeout = 2.0
-        limit(cluster, sizes(cluster) + (1 << 20))
+        limit_node_files(cluster, largest_file_size(cluster) + (1 << 20))
         acknowledged, first = write_until_full(db)
     cluster.kill(1)
     cluster.restart(1)
     cluster.wait_healthy(1)
     with argosy.connect(cluster.addresses[0]) as db:
-        found = dict(db.scan("0", "9"))
-        found.pop(b"%05d" % first, None)  # its outcome was unknown
-        assert found == acknowledged
+        rows = dict(db.scan("0", "9"))
+        rows.pop(b"%05d" % first, None)  # The outcome of this write is unknown.
+        assert rows == acknowledged
         db[b"key"] = b"value"
 
 
@@ -89,24 +89,24 @@ SMALL_DISK = """
 import contextlib, os, sys, time
 import argosy
 
-place, data = sys.argv[1], sys.argv[1] + "/data"
-ballast = place + "/ballast"
+mount_point, data = sys.argv[1], sys.argv[1] + "/data"
+ballast = mount_point + "/ballast"
 
 
-def leave(free):
+def leave_free(free):
     with open(ballast, "wb") as file:
-        while os.statvfs(place).f_bavail * os.statvfs(place).f_frsize > free:
+        while os.statvfs(mount_point).f_bavail * os.statvfs(mount_point).f_frsize > free:
             with contextlib.suppress(OSError):  # The node may take the last block first.
                 os.write(file.fileno(), bytes(4096))
     time.sleep(1.5)
 
 
-def refused(db):
+def rejection(db):
     try:
         db[b"refused"] = b"never"
     except argosy.Unavailable as error:
         return str(error)
-    raise AssertionError("the write was taken")
+    raise AssertionError("the write was accepted")
 
 
 acknowledged = {}
@@ -120,19 +120,19 @@ def write(db, count):
 
 
 with argosy.open(data) as db:
-    db._core.seconds = 3.0
+    db._core.timeout = 3.0
     write(db, 200)
     for free in (3 << 20, 0):
-        leave(free)
-        print(refused(db))
+        leave_free(free)
+        print(rejection(db))
         assert dict(db.scan()) == acknowledged
         os.unlink(ballast)
         time.sleep(1.5)
         write(db, 200)
-    leave(0)
+    leave_free(0)
 with argosy.open(data) as db:
     assert dict(db.scan()) == acknowledged
-    print(refused(db))
+    print(rejection(db))
 """
 
 
@@ -141,22 +141,22 @@ def require_mount_namespace() -> None:
         pytest.skip("needs a namespace in which a small disk may be mounted")
 
 
-def test_a_node_on_a_small_disk_refuses_writes_in_time_and_takes_them_again(tmp_path):
+def test_small_disk_rejects_writes_early_and_resumes(tmp_path):
     require_mount_namespace()
     script = tmp_path / "small_disk.py"
     script.write_text(textwrap.dedent(SMALL_DISK))
-    place = tmp_path / "disk"
-    place.mkdir()
+    mount_point = tmp_path / "disk"
+    mount_point.mkdir()
     shell = 'mount -t tmpfs -o size=40m none "$1" && exec "$2" "$3" "$1"'
-    command = ["unshare", "-rm", "sh", "-c", shell, "sh", str(place), sys.executable, str(script)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False)
-    assert done.returncode == 0, done.stderr
-    assert [str(place) in line for line in done.stdout.splitlines()] == [True] * 3
+    command = ["unshare", "-rm", "sh", "-c", shell, "sh", str(mount_point), sys.executable, str(script)]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False)
+    assert result.returncode == 0, result.stderr
+    assert [str(mount_point) in line for line in result.stdout.splitlines()] == [True] * 3
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_deletes_recover_a_full_disk(tmp_path, scenario):
     require_mount_namespace()
     command = ["unshare", "-rm", sys.executable, "-m", "tests.live.full_disk_scenarios", scenario, str(tmp_path)]
-    done = subprocess.run(command, cwd=PACKAGE_ROOT, capture_output=True, text=True, timeout=3 * SECONDS, check=False)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run(command, cwd=PACKAGE_ROOT, capture_output=True, text=True, timeout=3 * SECONDS, check=False)
+    assert result.returncode == 0, result.stderr

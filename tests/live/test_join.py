@@ -1,4 +1,4 @@
-"""`argosy start --join` waits for its cluster, says why, and stops on a signal."""
+"""`argosy start --join` waits for its cluster, logs the reason, and stops on a signal."""
 
 import json
 import signal
@@ -53,31 +53,31 @@ def read_until(process, text):
 
 
 def members(address):
-    with remote.admin_client(address) as control:
-        return sorted(node.address for node in control(ListNodes()).nodes)
+    with remote.admin_client(address) as admin:
+        return sorted(node.address for node in admin(ListNodes()).nodes)
 
 
 def test_nodes_that_start_together_form_one_cluster(start):
-    one, two, three = everyone = addresses(3)
+    one, two, three = all_addresses = addresses(3)
     for process in [start(three, "--join", one), start(two, "--join", one), start(one)]:
         read_until(process, "serving")
-    assert wait_for("the list of nodes", lambda: members(",".join(everyone))) == sorted(everyone)
+    assert wait_for("the list of nodes", lambda: members(",".join(all_addresses))) == sorted(all_addresses)
 
 
-def test_a_node_joins_through_one_that_is_still_joining(start):
-    one, two, three = everyone = addresses(3)
+def test_node_joins_through_a_node_that_is_still_joining(start):
+    one, two, three = all_addresses = addresses(3)
     last = start(three, "--join", two)
     events = read_until(last, f"waiting to join the cluster: no node answers at {two}: Connection refused")
     start(two, "--join", one)
-    events += read_until(last, "belongs to no cluster yet")
+    events += read_until(last, "does not belong to a cluster yet")
     start(one)
     events += read_until(last, "serving")
     assert len(set(events)) == len(events), "each reason is logged once"
-    assert wait_for("the list of nodes", lambda: members(three)) == sorted(everyone)
+    assert wait_for("the list of nodes", lambda: members(three)) == sorted(all_addresses)
 
 
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 0), (signal.SIGINT, 130)])
-def test_a_signal_ends_the_wait_and_the_directory_can_still_join(start, number, status):
+def test_signal_ends_wait_and_node_can_join_later(start, number, status):
     one, two = addresses(2)
     waiting = start(two, "--join", one)
     read_until(waiting, "waiting to join")
@@ -89,7 +89,7 @@ def test_a_signal_ends_the_wait_and_the_directory_can_still_join(start, number, 
 
 
 @pytest.mark.parametrize("entry", ["with opening: pass", "trio.run(opening.__aenter__)"])
-def test_ctrl_c_ends_the_wait_of_a_program(spawn, tmp_path, entry):
+def test_ctrl_c_interrupts_join_in_embedded_node(spawn, tmp_path, entry):
     opening = f"argosy.open({str(tmp_path)!r}, listen='127.0.0.1:0', join={addresses(1)[0]!r}, join_seconds=3600)"
     program = spawn("-c", f"import argosy, trio\nopening = {opening}\n{entry}")
     assert program.stderr.readline().startswith("waiting to join the cluster: ")

@@ -1,4 +1,4 @@
-"""A node whose disk is lost: started as always it begins no second cluster, and with --join it is replaced."""
+"""A node that has lost its disk does not bootstrap a second cluster, and can be replaced with --join."""
 
 import shutil
 import subprocess
@@ -14,12 +14,12 @@ from argosy.cli import main
 
 @pytest.fixture
 def cluster(tmp_path):
-    with ProcessCluster(str(tmp_path)) as made:
-        made.start(3)
-        yield made
+    with ProcessCluster(str(tmp_path)) as cluster:
+        cluster.start(3)
+        yield cluster
 
 
-def test_the_first_node_begins_no_second_cluster_and_is_replaced(cluster):
+def test_first_node_with_lost_disk_is_refused_then_replaced(cluster):
     with argosy.connect(cluster.address()) as db:
         db["key"] = b"value"
     lost = next(each.node for each in cluster.nodes() if each.address == cluster.addresses[0])
@@ -28,15 +28,16 @@ def test_the_first_node_begins_no_second_cluster_and_is_replaced(cluster):
 
     command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(cluster.directory / "n1")]
     command += ["--listen", cluster.addresses[0]]
-    for _ in range(2):  # whatever starts it again
-        done = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS_MAX, check=False)
-        assert done.returncode == 1
-        assert f"looks for its node {lost} at this address" in done.stderr
-        assert "is its disk mounted?" in done.stderr
+    for _ in range(2):  # A supervisor may restart the node.
+        result = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS_MAX, check=False)
+        assert result.returncode == 1
+        assert f"expects its node {lost} at this address" in result.stderr
+        assert "check that its disk is mounted" in result.stderr
 
     cluster.restart(1, "--join", cluster.addresses[1])
-    order = ["decommission", str(lost), "--yes", "--at", cluster.address()]
-    wait_for("the lost node's removal", lambda: CliRunner().invoke(main, order).exit_code == 0)  # once there are three
+    arguments = ["decommission", str(lost), "--yes", "--at", cluster.address()]
+    # The command succeeds once three nodes are up.
+    wait_for("the lost node's removal", lambda: CliRunner().invoke(main, arguments).exit_code == 0)
     cluster.wait_healthy(3)
     assert next(each.state for each in cluster.nodes() if each.node == lost) == "removed"
     with argosy.connect(cluster.addresses[0]) as db:

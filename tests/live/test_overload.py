@@ -13,7 +13,7 @@ GETS = 300
 VALUE = bytes(1 << 20)
 
 
-def test_a_burst_of_large_reads_completes_in_bounded_memory(tmp_path):
+def test_burst_of_large_reads_uses_bounded_memory(tmp_path):
     async def burst(address: str) -> list[int]:
         sizes = []
 
@@ -34,7 +34,7 @@ def test_a_burst_of_large_reads_completes_in_bounded_memory(tmp_path):
     assert int(peak[1]) << 10 < GETS * len(VALUE) * 2 // 3
 
 
-def test_the_benchmark_reports_goodput_at_each_multiple():
+def test_benchmark_reports_goodput_at_each_load_multiple():
     rows = overload.run(1, "put", 0.3, 1, lambda text: None)
     assert [row["shape"]["multiple"] for row in rows] == list(overload.MULTIPLES)
     for row in rows:

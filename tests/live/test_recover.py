@@ -1,4 +1,4 @@
-"""Real processes: two of three nodes are lost for ever; the third begins again, and hears nobody of the old cluster."""
+"""Loss-of-quorum recovery on real processes: the survivors form a new cluster that ignores the lost nodes."""
 
 import shutil
 from pathlib import Path
@@ -21,30 +21,30 @@ SURVIVOR, RETURNING = 2, 1
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with ProcessCluster(str(tmp_path_factory.mktemp("recover"))) as made:
-        made.start(3)
-        yield made
+    with ProcessCluster(str(tmp_path_factory.mktemp("recover"))) as cluster:
+        cluster.start(3)
+        yield cluster
 
 
-def order(*arguments: object) -> Result:
-    done = CliRunner().invoke(main, ["recover", *map(str, arguments)])
-    assert done.exit_code == 0, done.output
-    return done
+def run_recover(*arguments: object) -> Result:
+    result = CliRunner().invoke(main, ["recover", *map(str, arguments)])
+    assert result.exit_code == 0, result.output
+    return result
 
 
-def node_at(folder: Path) -> tuple[int, bytes]:
-    directory = open_stopped_data_dir(folder)
+def read_identity(data_dir: Path) -> tuple[int, bytes]:
+    directory = open_stopped_data_dir(data_dir)
     assert directory.identity is not None
     directory.close()
     return directory.identity.node, directory.identity.cluster
 
 
 def status(cluster: ProcessCluster) -> ClusterStatusResponse:
-    found: ClusterStatusResponse = cluster.request(GetClusterStatus())
-    return found
+    response: ClusterStatusResponse = cluster.request(GetClusterStatus())
+    return response
 
 
-def test_the_third_of_three_begins_again(cluster, tmp_path):
+def test_one_survivor_of_three_recovers(cluster, tmp_path):
     with argosy.connect(cluster.address()) as db:
         db.batch(ROWS.items())
     cluster.split_at([b"0300", b"0600"])
@@ -52,22 +52,22 @@ def test_the_third_of_three_begins_again(cluster, tmp_path):
         present = {key: db.get(key) for key in ROWS}
     assert present == ROWS
     cluster.wait_healthy(3)
-    for place in (1, 2, 3):  # all at once: the survivor's log is longer than its rows
-        cluster.kill(place)
-    folders = {place: cluster.directory / f"n{place}" for place in (1, 2, 3)}
-    shutil.copytree(folders[RETURNING], cluster.directory / "returning")
-    lost = [node_at(folders[place])[0] for place in (1, 2, 3) if place != SURVIVOR]
-    for place in (1, 3):
-        shutil.rmtree(folders[place])
-    survivor, old = node_at(folders[SURVIVOR])
+    for slot in (1, 2, 3):  # Kill all nodes at once, so that the survivor's log is ahead of its state store.
+        cluster.kill(slot)
+    data_dirs = {slot: cluster.directory / f"n{slot}" for slot in (1, 2, 3)}
+    shutil.copytree(data_dirs[RETURNING], cluster.directory / "returning")
+    lost = [read_identity(data_dirs[slot])[0] for slot in (1, 2, 3) if slot != SURVIVOR]
+    for slot in (1, 3):
+        shutil.rmtree(data_dirs[slot])
+    survivor, old_cluster_id = read_identity(data_dirs[SURVIVOR])
 
     plan = tmp_path / "plan.json"
-    order("plan", "--data", folders[SURVIVOR], "--lost", ",".join(map(str, lost)), "--output", plan)
-    order("apply", "--data", folders[SURVIVOR], "--yes-lose-writes", plan)
-    assert node_at(folders[SURVIVOR])[0] == survivor and node_at(folders[SURVIVOR])[1] != old
+    run_recover("plan", "--data", data_dirs[SURVIVOR], "--lost", ",".join(map(str, lost)), "--output", plan)
+    run_recover("apply", "--data", data_dirs[SURVIVOR], "--yes-lose-writes", plan)
+    assert read_identity(data_dirs[SURVIVOR])[0] == survivor and read_identity(data_dirs[SURVIVOR])[1] != old_cluster_id
 
     cluster.restart(SURVIVOR)
-    wait_for("group 0 answers", lambda: status(cluster))
+    wait_for("the placement driver to answer", lambda: status(cluster))
     with argosy.connect(cluster.address()) as db:
         assert dict(db.scan()) == ROWS
         db[b"new"] = b"1"
@@ -76,80 +76,80 @@ def test_the_third_of_three_begins_again(cluster, tmp_path):
     cluster.add_node()
     cluster.add_node()
 
-    def whole() -> bool:
-        found = status(cluster)
+    def is_fully_replicated() -> bool:
+        response = status(cluster)
         voters = [sum(each.is_voter for each in row.descriptor.replicas) for row in cluster.ranges()]
-        return found.healthy and found.fault_tolerance == 1 and min(voters) == 3
+        return response.healthy and response.fault_tolerance == 1 and min(voters) == 3
 
-    wait_for("three replicas of everything", whole, 120.0)
+    wait_for("three replicas of every range", is_fully_replicated, 120.0)
     ids = {each.node for each in cluster.nodes()}
     assert len(ids) == 5 and not any(row.descriptor.replicas[0].node in lost for row in cluster.ranges())
-    cluster.kill(SURVIVOR)  # what was copied from it is as good
-    wait_for("group 0 answers without it", lambda: status(cluster))
+    cluster.kill(SURVIVOR)  # The new replicas must hold the same data.
+    wait_for("the placement driver to answer without the survivor", lambda: status(cluster))
     with argosy.connect(cluster.address()) as db:
         assert dict(db.scan()) == {**ROWS, b"new": b"1"}
-    refuses_who_was_lost(cluster)
+    check_lost_node_is_isolated(cluster)
 
 
-def refuses_who_was_lost(cluster: ProcessCluster) -> None:
-    """A lost node comes back, with what it held."""
-    living = ",".join(cluster.live_addresses())
+def check_lost_node_is_isolated(cluster: ProcessCluster) -> None:
+    """Restart a lost node with its old data, and check that it cannot affect the recovered cluster."""
+    live_addresses = ",".join(cluster.live_addresses())
     shutil.copytree(cluster.directory / "returning", cluster.directory / f"n{RETURNING}")
-    cluster.restart(SURVIVOR)  # where the old node looks for the others
+    cluster.restart(SURVIVOR)  # The lost node looks for its peers at this address.
     cluster.restart(RETURNING)
-    alone = cluster.addresses[RETURNING - 1]
+    lost_address = cluster.addresses[RETURNING - 1]
 
-    def speaks() -> bool:
-        """It runs, and has nobody to agree with."""
+    def is_isolated() -> bool:
+        """Return True if the lost node has no quorum."""
         try:
-            with remote.admin_client(alone, None) as control:
-                control(GetClusterStatus())
+            with remote.admin_client(lost_address, None) as admin:
+                admin(GetClusterStatus())
         except argosy.Unavailable:
             return True
-        raise AssertionError("a lost node reaches group 0")
+        raise AssertionError("a lost node reached the placement driver")
 
-    wait_for("the old node runs", speaks)
-    with argosy.connect(living) as db:
+    wait_for("the lost node to run", is_isolated)
+    with argosy.connect(live_addresses) as db:
         assert dict(db.scan()) == {**ROWS, b"new": b"1"}
 
 
-def test_two_of_five_begin_again_with_the_same_plan(tmp_path):
-    with ProcessCluster(str(tmp_path)) as made:
-        made.start(5, ClusterSettings(replicas=5))
-        with argosy.connect(made.address()) as db:
+def test_two_survivors_of_five_recover_with_one_plan(tmp_path):
+    with ProcessCluster(str(tmp_path)) as cluster:
+        cluster.start(5, ClusterSettings(replicas=5))
+        with argosy.connect(cluster.address()) as db:
             db.batch(ROWS.items())
-        made.split_at([b"0500"])
-        made.wait_healthy(5)
-        writer = Writer(made.address(), b"writer")  # so that logs end at different places
+        cluster.split_at([b"0500"])
+        cluster.wait_healthy(5)
+        writer = Writer(cluster.address(), b"writer")  # Concurrent writes make the logs end at different indexes.
         writer.start()
         wait_for_progress([writer])
-        for place in (1, 2, 3):
-            made.kill(place)
+        for slot in (1, 2, 3):
+            cluster.kill(slot)
         writer.stop.set()
         writer.join()
-        made.kill(4)
-        made.kill(5)
-        folders = [made.directory / "n4", made.directory / "n5"]
-        lost = [node_at(made.directory / f"n{place}")[0] for place in (1, 2, 3)]
+        cluster.kill(4)
+        cluster.kill(5)
+        data_dirs = [cluster.directory / "n4", cluster.directory / "n5"]
+        lost = [read_identity(cluster.directory / f"n{slot}")[0] for slot in (1, 2, 3)]
         collected, plan = tmp_path / "n4.json", tmp_path / "plan.json"
-        order("collect", "--data", folders[0], "--output", collected)
+        run_recover("collect", "--data", data_dirs[0], "--output", collected)
         names = ",".join(map(str, lost))
-        order("plan", "--data", folders[1], "--collected", collected, "--lost", names, "--output", plan)
-        for folder in folders:
-            order("apply", "--data", folder, "--yes-lose-writes", plan)
-        for place in (4, 5):
-            made.restart(place)
-        wait_for("group 0 answers", lambda: status(made))
-        with argosy.connect(made.address()) as db:
+        run_recover("plan", "--data", data_dirs[1], "--collected", collected, "--lost", names, "--output", plan)
+        for data_dir in data_dirs:
+            run_recover("apply", "--data", data_dir, "--yes-lose-writes", plan)
+        for slot in (4, 5):
+            cluster.restart(slot)
+        wait_for("the placement driver to answer", lambda: status(cluster))
+        with argosy.connect(cluster.address()) as db:
             assert dict(db.scan("0", "1")) == ROWS
             assert int(db[b"writer"]) <= writer.sent
-        made.request(SetSettings(ClusterSettings(replicas=3)))
-        made.add_node()
+        cluster.request(SetSettings(ClusterSettings(replicas=3)))
+        cluster.add_node()
 
-        def whole() -> bool:
-            found = status(made)
-            return found.healthy and min(len(row.descriptor.replicas) for row in made.ranges()) == 3
+        def is_fully_replicated() -> bool:
+            response = status(cluster)
+            return response.healthy and min(len(row.descriptor.replicas) for row in cluster.ranges()) == 3
 
-        wait_for("three replicas of everything, on what were two survivors and a new node", whole, 120.0)
-        with argosy.connect(made.address()) as db:
+        wait_for("three replicas of every range on the two survivors and a new node", is_fully_replicated, 120.0)
+        with argosy.connect(cluster.address()) as db:
             assert dict(db.scan("0", "1")) == ROWS

@@ -1,4 +1,4 @@
-"""A node with TLS takes a client of its authority, and nobody else."""
+"""TLS on a real node: only clients with a certificate from its CA connect. Also covers `argosy cert`."""
 
 import json
 import subprocess
@@ -21,33 +21,33 @@ def cert(*arguments: str, code: int = 0) -> str:
     return result.output
 
 
-def test_only_those_with_a_certificate_get_in(tmp_path):
-    folders = {name: str(tmp_path / name) for name in ("authority", "other", "node", "client", "stranger")}
-    cert("ca", folders["authority"])
-    cert("ca", folders["other"])
-    cert("node", folders["node"], "--authority", folders["authority"])
-    cert("client", folders["client"], "--authority", folders["authority"])
-    cert("client", folders["stranger"], "--authority", folders["other"])
-    with argosy.open(tmp_path / "data", listen="127.0.0.1:0", tls_dir=folders["node"]) as db:
+def test_only_clients_with_valid_certificate_connect(tmp_path):
+    directories = {name: str(tmp_path / name) for name in ("authority", "other", "node", "client", "stranger")}
+    cert("ca", directories["authority"])
+    cert("ca", directories["other"])
+    cert("node", directories["node"], "--authority", directories["authority"])
+    cert("client", directories["client"], "--authority", directories["authority"])
+    cert("client", directories["stranger"], "--authority", directories["other"])
+    with argosy.open(tmp_path / "data", listen="127.0.0.1:0", tls_dir=directories["node"]) as db:
         db["a"] = b"1"
-        address = db._runner.engine.transport._listener.address
-        with argosy.connect(address, tls_dir=folders["client"]) as client:
+        address = db._runner.loop.transport._listener.address
+        with argosy.connect(address, tls_dir=directories["client"]) as client:
             assert client["a"] == b"1"
-        with pytest.raises(AddressError), argosy.connect(address, tls_dir=folders["stranger"]):
+        with pytest.raises(AddressError), argosy.connect(address, tls_dir=directories["stranger"]):
             pass
-        with pytest.raises(AddressError, match="if it uses TLS, so must you"), argosy.connect(address):
+        with pytest.raises(AddressError, match="if the cluster uses TLS, set --tls-dir"), argosy.connect(address):
             pass
         assert db["a"] == b"1"
     with argosy.open(tmp_path / "plain", listen="127.0.0.1:0") as db:
-        address = db._runner.engine.transport._listener.address
+        address = db._runner.loop.transport._listener.address
         with (
-            pytest.raises(AddressError, match="maybe it uses no TLS"),
-            argosy.connect(address, tls_dir=folders["client"]),
+            pytest.raises(AddressError, match="if the cluster does not use TLS, omit --tls-dir"),
+            argosy.connect(address, tls_dir=directories["client"]),
         ):
             pass
 
 
-def test_a_running_node_takes_a_renewed_certificate(tmp_path):
+def test_running_node_loads_renewed_certificate(tmp_path):
     authority, node, client = (str(tmp_path / name) for name in ("authority", "node", "client"))
     cert("ca", authority)
     cert("client", client, "--authority", authority)
@@ -56,22 +56,22 @@ def test_a_running_node_takes_a_renewed_certificate(tmp_path):
     command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(tmp_path / "data")]
     command += ["--listen", address, "--tls-dir", node]
 
-    def answer() -> str:
+    def status_output() -> str:
         return CliRunner().invoke(main, ["status", "--at", address, "--tls-dir", client]).output
 
     log = tmp_path / "log"
     with log.open("w") as file, subprocess.Popen(command, stderr=file) as process:
         try:
-            wait_for("the node to be refused", lambda: "certificate has expired" in answer())
+            wait_for("the node to be refused", lambda: "certificate has expired" in status_output())
             assert "renewed node.crt" in cert("node", node, "--authority", authority)
-            wait_for("the node to be taken", lambda: answer().startswith("healthy"))
-            wait_for("the node to say so", lambda: f"took new certificates from {node}" in log.read_text())
+            wait_for("the node to be accepted", lambda: status_output().startswith("healthy"))
+            wait_for("the log message", lambda: f"loaded new certificates from {node}" in log.read_text())
         finally:
             process.terminate()
-    assert "node.crt has ended: make a new one" in log.read_text()
+    assert "node.crt has expired: renew it" in log.read_text()
 
 
-def test_what_certificates_are_and_when_they_end_can_be_shown(tmp_path):
+def test_cert_show_lists_purpose_and_expiry(tmp_path):
     authority, node, client = (str(tmp_path / name) for name in ("authority", "node", "client"))
     assert "keep ca.key off the nodes" in cert("ca", authority, "--days", "900")
     cert("node", node, "--authority", authority, "--days", "400")
@@ -81,24 +81,26 @@ def test_what_certificates_are_and_when_they_end_can_be_shown(tmp_path):
         ("ca.crt", "signing", 899),
         ("node.crt", "a node", 399),
     ]
-    assert "client.crt ends in 4 days" in cert("show", client, code=1)
+    assert "client.crt expires in 4 days" in cert("show", client, code=1)
     assert "a client" in cert("show", client, code=1)
 
 
-def test_no_end_is_named_that_lies_behind_that_of_the_authority(tmp_path):
+def test_reported_expiry_is_capped_by_ca_expiry(tmp_path):
     authority, node = str(tmp_path / "authority"), str(tmp_path / "node")
     cert("ca", authority, "--days", "60")
-    said = cert("node", node, "--authority", authority, "--days", "50")
-    assert f"node.crt ends on {read_certificates(node, 'node.crt')[0].expires}\n" in said
-    said = cert("node", node, "--authority", authority)
-    assert f"it ends on {read_certificates(authority)[0].expires}, as its authority does" in said
+    output = cert("node", node, "--authority", authority, "--days", "50")
+    assert f"node.crt expires on {read_certificates(node, 'node.crt')[0].expires}\n" in output
+    output = cert("node", node, "--authority", authority)
+    assert f"it expires on {read_certificates(authority)[0].expires}, when its CA expires" in output
 
 
-def test_what_is_there_is_never_overwritten_and_what_is_no_certificate_is_told(tmp_path):
+def test_cert_commands_reject_existing_missing_and_invalid_files(tmp_path):
     authority = str(tmp_path / "authority")
     cert("ca", authority)
-    assert "is there already" in cert("ca", authority, code=1)
-    assert "holds no certificates" in cert("show", str(tmp_path), code=1)
+    assert "already exists and will not be overwritten" in cert("ca", authority, code=1)
+    assert "contains no certificates" in cert("show", str(tmp_path), code=1)
     (tmp_path / "bad.crt").write_text("nonsense")
     assert "bad.crt is not a certificate" in cert("show", str(tmp_path), code=1)
-    assert "holds no authority" in cert("node", str(tmp_path / "node"), "--authority", str(tmp_path), code=1)
+    assert "cannot load a certificate authority" in cert(
+        "node", str(tmp_path / "node"), "--authority", str(tmp_path), code=1
+    )

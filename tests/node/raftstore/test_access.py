@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 import argosy
-import argosy.runtime.wiring  # defines every message
+import argosy.runtime.wiring  # This import defines every message class.
 from argosy.node.base import codec
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
@@ -93,10 +93,9 @@ JOIN = JoinCluster(bytes(16), "127.0.0.1:1")
 def test_every_request_is_assigned_to_clients_or_to_nodes() -> None:
     """A new request belongs in `NODE_REQUESTS`, or else in `CLIENT_REQUESTS` and in node/raftstore/access.py."""
     assert {codec.message_tags()[tag] for tag in CLIENT_TAGS} == CLIENT_REQUESTS
-    own = [each for each in codec._message_classes if not each.__module__.startswith("tests")]
-    assert {each.__name__ for each in own if hasattr(each, "kind")} == CLIENT_REQUESTS | NODE_REQUESTS | {
-        "ProxyRequest"
-    }
+    message_classes = [each for each in codec._message_classes if not each.__module__.startswith("tests")]
+    requests = {each.__name__ for each in message_classes if each.kind is not None}
+    assert requests == CLIENT_REQUESTS | NODE_REQUESTS | {"ProxyRequest"}
 
 
 def send(message: Any) -> Coro[Any]:
@@ -104,12 +103,12 @@ def send(message: Any) -> Coro[Any]:
 
 
 @pytest.mark.parametrize("name", ["client", "node"])
-def test_only_a_node_certificate_may_send_the_requests_of_nodes(tmp_path: Path, name: str) -> None:
+def test_only_node_certificate_may_send_node_requests(tmp_path: Path, name: str) -> None:
     create_ca(tmp_path / "authority")
     create_certificate(tmp_path / "authority", tmp_path / "tls")
     create_certificate(tmp_path / "authority", tmp_path / "tls", "client", is_node=False)
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0", tls_dir=tmp_path / "tls") as db:
-        address = db._runner.engine.transport._listener.address
+        address = db._runner.loop.transport._listener.address
         with remote.open_connection(address, tmp_path / "tls", name) as (connection, calls):
             calls.run(connection.admin_request(SetSettings(ClusterSettings(split_load=7)), 60.0))
             if name == "node":

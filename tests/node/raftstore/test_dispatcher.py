@@ -1,4 +1,4 @@
-"""The way of a request to its group: services, orders, commands behind a record, ticks, groups that are elsewhere."""
+"""Request dispatch: services, admin requests, command batching, timestamps, and groups without a local replica."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -23,55 +23,60 @@ from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import Member
-from argosy.node.raftstore import dispatcher as intake_module
+from argosy.node.raftstore import dispatcher
 from argosy.node.raftstore.dispatcher import Dispatcher
 from argosy.node.replica.proposal_batch import BatchWindow
 from tests.node.support.replica_harness import FakeMessage, FakeStore, ReplicaHarness, Signal, put, wait_for_signal
 
-TICK = 1 << 16
+TS_STEP = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
-class Errand(ServiceRequest):
-    """A message to a service."""
+class FakeServiceRequest(ServiceRequest):
+    """A request to a fake service."""
 
 
 VOTERS = (11, 12, 13)
 
 
-class Door:
-    """A group as far as the intake sees it: what reached it, in order."""
+class FakeReplica:
+    """The part of a replica that the dispatcher uses. It records the requests that it receives, in order."""
 
     batch_window: BatchWindow | None = None
     is_follower = False
-    leading = 0
+    leader_term = 0
 
-    def __init__(self, number: int, seen: list[tuple[Any, ...]]) -> None:
-        self.number = number
-        self.seen = seen
+    def __init__(self, group_id: int, delivered: list[tuple[Any, ...]]) -> None:
+        self.group_id = group_id
+        self.delivered = delivered
         self.proposed, self.pending = False, lambda: self
 
     def handle_request(self, request: Request) -> None:
-        self.seen.append(("take", self.number, request.request_id, request.ts))
+        self.delivered.append(("handle_request", self.group_id, request.request_id, request.ts))
 
 
-class Desk(FakeStore):
-    """Node 2 with the groups 0, 5 and 6. `seen` is what reached them; `asked` the questions for ticks."""
+class DispatcherStore(FakeStore):
+    """The store of node 2, with groups 0, 5 and 6.
+
+    `delivered` lists the requests that reached a replica, and `timestamp_requests` the calls to the timestamp oracle.
+    """
 
     def __init__(self) -> None:
         super().__init__(NodeSettings(leases=False))
         self.identity = NodeIdentity(b"c" * 16, 2, 1, "n2")
         self.log_batcher, self.is_busy = self, False
-        self.seen: list[tuple[Any, ...]] = []
-        self.by_group: dict[int, Any] = {number: Door(number, self.seen) for number in (0, 5, 6)}
+        self.delivered: list[tuple[Any, ...]] = []
+        self.by_group: dict[int, Any] = {group_id: FakeReplica(group_id, self.delivered) for group_id in (0, 5, 6)}
         self.replicas = self.hooks = self.routes = self.outbox = self.liveness = self.table = self
         self.members: tuple[tuple[int, str], ...] = ((1, "n1"), (3, "n3"), (4, "n4"))
-        self.errand = Signal()
-        self.asked: list[tuple[int, Signal]] = []
-        self.intake = Dispatcher(self, {Errand: lambda _: self._wait(self.errand)}, self._ticks)  # type: ignore[arg-type]
+        self.service_signal = Signal()
+        self.timestamp_requests: list[tuple[int, Signal]] = []
+        self.dispatcher = Dispatcher(
+            self, {FakeServiceRequest: lambda _: self._wait(self.service_signal)}, self._get_timestamps
+        )  # type: ignore[arg-type]
 
     def contains(self, replica: Any) -> bool:
-        return self.by_group.get(replica.number) is replica
+        return self.by_group.get(replica.group_id) is replica
 
     def pd_addresses(self) -> tuple[tuple[int, str], ...]:
         return self.members
@@ -83,316 +88,343 @@ class Desk(FakeStore):
         value = yield from wait_for_signal(signal)
         if isinstance(value, Exception):
             raise value
-        return None if value == "silence" else value
+        return None if value == "timeout" else value
 
-    def _ticks(self, count: int) -> Coro[int | None]:
-        self.asked.append((count, Signal()))
-        return self._wait(self.asked[-1][1])
+    def _get_timestamps(self, count: int) -> Coro[int | None]:
+        self.timestamp_requests.append((count, Signal()))
+        return self._wait(self.timestamp_requests[-1][1])
 
-    def tell(self, value: Any) -> None:
-        """The answer to the last question for ticks."""
-        self.set_signal(self.asked[-1][1], value)
+    def answer_timestamps(self, value: Any) -> None:
+        """Answer the latest timestamp request."""
+        self.set_signal(self.timestamp_requests[-1][1], value)
 
-    def take(self, *requests: Request) -> None:
+    def submit(self, *requests: Request) -> None:
         for request in requests:
-            self.intake.dispatch(request)
+            self.dispatcher.dispatch(request)
 
     @property
     def replies(self) -> dict[int, Any]:
         return {each[1]: each[2] for each in self.calls if each[0] == "reply"}
 
 
-def request(copy: int, group: int = 5, message: Any = None, tick: int = 0) -> Request:
-    return Request(1, copy, group, 1, b"", message or FakeMessage("query"), 0.0, tick)
+def request(request_id: int, group: int = 5, message: Any = None, ts: int = 0) -> Request:
+    return Request(1, request_id, group, 1, b"", message or FakeMessage("query"), 0.0, ts)
 
 
-def command(copy: int, group: int = 5, wants_tick: bool = False) -> Request:
-    return request(copy, group, FakeMessage("command", wants_tick))
+def command(request_id: int, group: int = 5, needs_timestamp: bool = False) -> Request:
+    return request(request_id, group, FakeMessage("command", needs_timestamp))
 
 
-def timely(copy: int, group: int = 5, tick: int = 0) -> Request:
-    return request(copy, group, FakeMessage("query", True), tick)
+def timestamped_query(request_id: int, group: int = 5, ts: int = 0) -> Request:
+    return request(request_id, group, FakeMessage("query", True), ts)
 
 
 # -- services --------------------------------------------------------------------------------------------------------
 
 
-def test_a_service_is_a_flow_and_its_result_is_the_reply():
-    desk = Desk()
-    desk.is_busy = True
-    desk.take(request(1, group=9, message=Errand()))
-    assert not desk.replies, "it runs, wherever its group may be and whatever the journal does"
-    desk.set_signal(desk.errand, "run")
-    assert desk.replies == {1: "run"}
+def test_service_result_is_the_reply():
+    store = DispatcherStore()
+    store.is_busy = True
+    store.submit(request(1, group=9, message=FakeServiceRequest()))
+    assert not store.replies, "a service runs even without a local replica and with a busy log store"
+    store.set_signal(store.service_signal, "run")
+    assert store.replies == {1: "run"}
 
 
-def test_a_service_that_this_node_does_not_offer_is_refused():
-    desk = Desk()
-    desk.take(request(1, message=FakeMessage("service")))
-    assert desk.replies == {1: Refused("node 2 does not offer Saying")}
+def test_request_for_unknown_service_is_refused():
+    store = DispatcherStore()
+    store.submit(request(1, message=FakeMessage("service")))
+    assert store.replies == {1: Refused("node 2 has no handler for FakeMessage requests")}
 
 
-def test_a_service_that_breaks_is_not_taken_for_a_reply():
-    desk = Desk()
-    desk.take(request(1, message=Errand()))
+def test_service_exception_propagates_without_a_reply():
+    store = DispatcherStore()
+    store.submit(request(1, message=FakeServiceRequest()))
     with pytest.raises(ZeroDivisionError):
-        desk.set_signal(desk.errand, ZeroDivisionError("a mistake"))
-    assert not desk.replies
+        store.set_signal(store.service_signal, ZeroDivisionError("injected failure"))
+    assert not store.replies
 
 
-# -- orders ----------------------------------------------------------------------------------------------------------
+# -- admin requests --------------------------------------------------------------------------------------------------
 
 
-def test_orders_reach_their_group_also_while_the_journal_syncs():
-    desk = Desk()
-    desk.is_busy = True
-    for number in (5, 6):
-        desk.by_group[number] = ReplicaHarness(3).serve().replica
-    desk.take(request(1, message=ChangeMembers(VOTERS, (14,), VOTERS)), request(2, 6, TransferLeader(12)))
-    assert desk.replies == {2: Done()}, "the other one is when it is applied"
-    assert desk.by_group[5].raft.configuration.learners == (Member(4, 14),)
-    assert list(desk.ready_queue) == [desk.by_group[5], desk.by_group[6]]
+def test_admin_requests_bypass_a_busy_log_store():
+    store = DispatcherStore()
+    store.is_busy = True
+    for group_id in (5, 6):
+        store.by_group[group_id] = ReplicaHarness(3).serve().replica
+    store.submit(request(1, message=ChangeMembers(VOTERS, (14,), VOTERS)), request(2, 6, TransferLeader(12)))
+    assert store.replies == {2: Done()}, "the membership change is answered only when it is applied"
+    assert store.by_group[5].raft.configuration.learners == (Member(4, 14),)
+    assert list(store.ready_queue) == [store.by_group[5], store.by_group[6]]
 
 
-def test_a_leader_tells_how_far_each_member_is():
-    desk = Desk()
-    for copy, stage in enumerate((ReplicaHarness(3), ReplicaHarness(3).elect(), ReplicaHarness(3).serve()), 1):
-        desk.by_group[5] = stage.replica
-        desk.take(request(copy, message=GetProgress()))
-    stage.submit_and_run(put(9))
-    desk.take(request(4, message=GetProgress()))
-    nobody = NotLeader(7, 0, "")
-    assert desk.replies == {
-        1: nobody,
-        2: nobody,
+def test_only_serving_leader_reports_progress():
+    store = DispatcherStore()
+    for request_id, harness in enumerate((ReplicaHarness(3), ReplicaHarness(3).elect(), ReplicaHarness(3).serve()), 1):
+        store.by_group[5] = harness.replica
+        store.submit(request(request_id, message=GetProgress()))
+    harness.submit_and_run(put(9))
+    store.submit(request(4, message=GetProgress()))
+    no_leader = NotLeader(7, 0, "")
+    assert store.replies == {
+        1: no_leader,
+        2: no_leader,
         3: ProgressResponse(2, ((12, 2), (13, 0))),
         4: ProgressResponse(3, ((12, 2), (13, 0))),
     }
 
 
-def test_a_node_that_has_not_learned_is_not_made_a_voter():
-    desk = Desk()
-    desk.by_group[5] = ReplicaHarness(3).serve().replica
-    desk.take(request(1, message=ChangeMembers((11, 12, 14), (), VOTERS)))
-    assert desk.replies == {1: Refused("group 7: node 14 has not learned yet: it comes as a learner first")}
-    desk.take(request(2, message=ChangeMembers((11, 12, 13), (14,), VOTERS)))
-    assert desk.by_group[5].raft.configuration.learners == (Member(4, 14),)
-    desk.take(request(3, message=ChangeMembers((11, 12, 14), (), VOTERS)))
-    assert "has not learned yet" in desk.replies[3].reason, "nothing has come from it"
+def test_node_that_has_not_caught_up_cannot_become_voter():
+    store = DispatcherStore()
+    store.by_group[5] = ReplicaHarness(3).serve().replica
+    store.submit(request(1, message=ChangeMembers((11, 12, 14), (), VOTERS)))
+    assert store.replies == {1: Refused("group 7: node 14 has not caught up; add it as a learner first")}
+    store.submit(request(2, message=ChangeMembers((11, 12, 13), (14,), VOTERS)))
+    assert store.by_group[5].raft.configuration.learners == (Member(4, 14),)
+    store.submit(request(3, message=ChangeMembers((11, 12, 14), (), VOTERS)))
+    assert "has not caught up" in store.replies[3].reason, "the learner has acknowledged nothing"
 
 
 @pytest.mark.parametrize("before", [(11, 12), (11, 12, 13, 14), (11, 12, 15)])
-def test_an_order_that_was_decided_by_what_had_been_changes_nothing(before):
-    desk = Desk()
-    desk.by_group[5] = stage = ReplicaHarness(3).serve().replica
-    desk.take(request(1, message=ChangeMembers((11,), (), before)))
-    assert "are on nodes [11, 12, 13] by now" in desk.replies[1].reason
-    assert stage.raft.configuration.version == 1
+def test_change_planned_against_other_voters_is_refused(before):
+    store = DispatcherStore()
+    store.by_group[5] = replica = ReplicaHarness(3).serve().replica
+    store.submit(request(1, message=ChangeMembers((11,), (), before)))
+    assert "are on nodes [11, 12, 13], but the change expected" in store.replies[1].reason
+    assert replica.raft.configuration.version == 1
 
 
-def test_members_stay_while_a_merge_counts_on_them():
-    desk = Desk()
-    desk.by_group[5] = stage = ReplicaHarness(3).serve().replica
-    stage.machine.membership_locked = True
-    desk.take(request(1, message=ChangeMembers((11, 12), (), VOTERS)))
-    assert desk.replies == {1: Refused("group 7: it is being merged: its members stay as they are")}
+def test_membership_change_is_refused_during_merge():
+    store = DispatcherStore()
+    store.by_group[5] = replica = ReplicaHarness(3).serve().replica
+    replica.machine.membership_locked = True
+    store.submit(request(1, message=ChangeMembers((11, 12), (), VOTERS)))
+    assert store.replies == {1: Refused("group 7: its members cannot change while it is being merged")}
 
 
-def test_what_is_no_request_is_refused():
-    desk = Desk()
-    desk.take(request(1, message=Done()))
-    assert desk.replies == {1: Refused("Done is not a request")}
-    assert not desk.seen
+def test_message_that_is_not_a_request_is_refused():
+    store = DispatcherStore()
+    store.submit(request(1, message=Done()))
+    assert store.replies == {1: Refused("Done is not a request")}
+    assert not store.delivered
 
 
-# -- commands behind a record ----------------------------------------------------------------------------------------
+# -- batching of commands while the log store is busy ----------------------------------------------------------------
 
 
-def test_commands_that_come_while_a_record_syncs_begin_in_their_order_when_the_journal_has_answered():
-    desk = Desk()
-    desk.is_busy = True
-    desk.take(command(1), command(2, group=6), request(3), command(4))
-    assert desk.seen == [("take", 5, 3, 0)], "a query waits for no disk"
-    assert not desk.intake.release_batches()
-    desk.intake.on_log_synced()
-    assert desk.intake.release_batches()
-    assert [copy for _, _, copy, _ in desk.seen] == [3, 1, 4, 2], "in their order in each group"
-    assert list(desk.ready_queue) == [desk.by_group[5], desk.by_group[6]]
-    desk.intake.release_batches()
-    assert len(desk.seen) == 4, "they begin once"
+def test_batched_commands_are_released_in_order_after_sync():
+    store = DispatcherStore()
+    store.is_busy = True
+    store.submit(command(1), command(2, group=6), request(3), command(4))
+    assert store.delivered == [("handle_request", 5, 3, 0)], "a query does not wait for the disk"
+    assert not store.dispatcher.release_batches()
+    store.dispatcher.on_log_synced()
+    assert store.dispatcher.release_batches()
+    assert [request_id for _, _, request_id, _ in store.delivered] == [3, 1, 4, 2], (
+        "the order is kept within each group"
+    )
+    assert list(store.ready_queue) == [store.by_group[5], store.by_group[6]]
+    store.dispatcher.release_batches()
+    assert len(store.delivered) == 4, "each command is released once"
 
 
-def test_commands_that_come_while_no_record_syncs_begin_at_once():
-    desk = Desk()
-    desk.take(command(1))
-    assert desk.seen == [("take", 5, 1, 0)]
+def test_command_is_dispatched_immediately_when_log_store_is_idle():
+    store = DispatcherStore()
+    store.submit(command(1))
+    assert store.delivered == [("handle_request", 5, 1, 0)]
 
 
-def test_what_was_held_begins_with_any_answer_of_the_journal():
-    desk = Desk()
-    desk.is_busy = True
-    desk.take(command(1))
-    desk.intake.on_log_synced()
-    desk.intake.release_batches()
-    assert desk.seen == [("take", 5, 1, 0)], "the next record is for it, even if another one is under way"
+def test_any_log_sync_releases_batched_commands():
+    store = DispatcherStore()
+    store.is_busy = True
+    store.submit(command(1))
+    store.dispatcher.on_log_synced()
+    store.dispatcher.release_batches()
+    assert store.delivered == [("handle_request", 5, 1, 0)], (
+        "the command joins the next record, even if another is in flight"
+    )
 
 
-def test_l4_nothing_of_a_held_command_is_looked_at_before_it_begins():
-    desk = Desk()
-    desk.is_busy = True
-    desk.take(command(1, wants_tick=True), command(2), command(3, group=9))
-    desk.intake.assign_timestamps()
-    assert (desk.asked, desk.replies) == ([], {}), "no tick that is too old, no answer that may change"
-    del desk.by_group[5]
-    desk.by_group[9] = Door(9, desk.seen)
-    desk.intake.on_log_synced()
-    desk.intake.release_batches()
-    assert desk.replies == {1: GroupNotFound(5), 2: GroupNotFound(5)}
-    assert desk.seen == [("take", 9, 3, 0)]
+def test_l4_batched_command_is_checked_only_on_release():
+    store = DispatcherStore()
+    store.is_busy = True
+    store.submit(command(1, needs_timestamp=True), command(2), command(3, group=9))
+    store.dispatcher.assign_timestamps()
+    assert (store.timestamp_requests, store.replies) == ([], {}), (
+        "an early timestamp or reply could be stale on release"
+    )
+    del store.by_group[5]
+    store.by_group[9] = FakeReplica(9, store.delivered)
+    store.dispatcher.on_log_synced()
+    store.dispatcher.release_batches()
+    assert store.replies == {1: GroupNotFound(5), 2: GroupNotFound(5)}
+    assert store.delivered == [("handle_request", 9, 3, 0)]
 
 
-def test_a_held_command_has_its_tick_asked_for_when_it_begins():
-    desk = Desk()
-    desk.is_busy = True
-    desk.take(command(1, wants_tick=True))
-    desk.intake.on_log_synced()
-    desk.intake.release_batches()
-    desk.intake.assign_timestamps()
-    desk.tell(3 * TICK)
-    assert desk.seen == [("take", 5, 1, 3 * TICK)]
+def test_batched_command_gets_its_timestamp_on_release():
+    store = DispatcherStore()
+    store.is_busy = True
+    store.submit(command(1, needs_timestamp=True))
+    store.dispatcher.on_log_synced()
+    store.dispatcher.release_batches()
+    store.dispatcher.assign_timestamps()
+    store.answer_timestamps(3 * TS_STEP)
+    assert store.delivered == [("handle_request", 5, 1, 3 * TS_STEP)]
 
 
-# -- ticks -----------------------------------------------------------------------------------------------------------
+# -- timestamps ------------------------------------------------------------------------------------------------------
 
 
-def test_one_question_is_asked_for_all_that_want_a_tick_and_each_gets_its_own():
-    desk = Desk()
-    desk.take(timely(1), timely(2, group=6), request(3), timely(4), command(5, wants_tick=True))
-    assert desk.seen == [("take", 5, 3, 0)]
-    desk.intake.assign_timestamps()
-    assert [count for count, _ in desk.asked] == [4]
-    desk.ready_queue.clear()
-    desk.tell(9 * TICK)
-    ticks = [("take", 5, 1, 9 * TICK), ("take", 6, 2, 10 * TICK), ("take", 5, 4, 11 * TICK), ("take", 5, 5, 12 * TICK)]
-    assert desk.seen[1:] == ticks
-    assert list(desk.ready_queue) == [desk.by_group[5], desk.by_group[6]], "they know the time, and cycle in this step"
+def test_one_oracle_call_gives_each_request_its_own_timestamp():
+    store = DispatcherStore()
+    store.submit(
+        timestamped_query(1),
+        timestamped_query(2, group=6),
+        request(3),
+        timestamped_query(4),
+        command(5, needs_timestamp=True),
+    )
+    assert store.delivered == [("handle_request", 5, 3, 0)]
+    store.dispatcher.assign_timestamps()
+    assert [count for count, _ in store.timestamp_requests] == [4]
+    store.ready_queue.clear()
+    store.answer_timestamps(9 * TS_STEP)
+    expected = [
+        ("handle_request", 5, 1, 9 * TS_STEP),
+        ("handle_request", 6, 2, 10 * TS_STEP),
+        ("handle_request", 5, 4, 11 * TS_STEP),
+        ("handle_request", 5, 5, 12 * TS_STEP),
+    ]
+    assert store.delivered[1:] == expected
+    assert list(store.ready_queue) == [store.by_group[5], store.by_group[6]], "both replicas are scheduled in this step"
 
 
-def test_o3_who_comes_after_a_question_waits_for_the_next_one():
-    desk = Desk()
-    desk.take(timely(1))
-    desk.intake.assign_timestamps()
-    desk.take(timely(2))
-    desk.tell(9 * TICK)
-    assert desk.seen == [("take", 5, 1, 9 * TICK)]
-    desk.intake.assign_timestamps()
-    assert [count for count, _ in desk.asked] == [1, 1]
-    desk.tell(20 * TICK)
-    assert desk.seen[1:] == [("take", 5, 2, 20 * TICK)]
+def test_o3_late_request_waits_for_next_oracle_call():
+    store = DispatcherStore()
+    store.submit(timestamped_query(1))
+    store.dispatcher.assign_timestamps()
+    store.submit(timestamped_query(2))
+    store.answer_timestamps(9 * TS_STEP)
+    assert store.delivered == [("handle_request", 5, 1, 9 * TS_STEP)]
+    store.dispatcher.assign_timestamps()
+    assert [count for count, _ in store.timestamp_requests] == [1, 1]
+    store.answer_timestamps(20 * TS_STEP)
+    assert store.delivered[1:] == [("handle_request", 5, 2, 20 * TS_STEP)]
 
 
-def test_nobody_is_asked_for_a_tick_that_nobody_wants():
-    desk = Desk()
-    desk.take(request(1), command(2), timely(3, tick=8 * TICK))
-    desk.intake.assign_timestamps()
-    assert not desk.asked
-    assert desk.seen == [("take", 5, 1, 0), ("take", 5, 2, 0), ("take", 5, 3, 8 * TICK)]
+def test_oracle_is_not_called_when_no_timestamp_is_needed():
+    store = DispatcherStore()
+    store.submit(request(1), command(2), timestamped_query(3, ts=8 * TS_STEP))
+    store.dispatcher.assign_timestamps()
+    assert not store.timestamp_requests
+    assert store.delivered == [
+        ("handle_request", 5, 1, 0),
+        ("handle_request", 5, 2, 0),
+        ("handle_request", 5, 3, 8 * TS_STEP),
+    ]
 
 
-def test_silence_instead_of_ticks_leaves_requests_unanswered():
-    desk = Desk()
-    desk.take(timely(1), timely(2))
-    desk.intake.assign_timestamps()
-    desk.tell("silence")
-    assert (desk.seen, desk.replies) == ([], {})
-    desk.intake.assign_timestamps()
-    assert len(desk.asked) == 1, "their senders send again"
+def test_oracle_timeout_leaves_requests_unanswered():
+    store = DispatcherStore()
+    store.submit(timestamped_query(1), timestamped_query(2))
+    store.dispatcher.assign_timestamps()
+    store.answer_timestamps("timeout")
+    assert (store.delivered, store.replies) == ([], {})
+    store.dispatcher.assign_timestamps()
+    assert len(store.timestamp_requests) == 1, "the clients retry, so the dispatcher does not"
 
 
-def test_a_source_of_ticks_that_breaks_is_not_silence():
-    desk = Desk()
-    desk.take(timely(1))
-    desk.intake.assign_timestamps()
+def test_oracle_exception_propagates():
+    store = DispatcherStore()
+    store.submit(timestamped_query(1))
+    store.dispatcher.assign_timestamps()
     with pytest.raises(ZeroDivisionError):
-        desk.tell(ZeroDivisionError("a mistake"))
+        store.answer_timestamps(ZeroDivisionError("injected failure"))
 
 
-@pytest.mark.parametrize("anew", [False, True])
-def test_a_group_that_has_gone_while_its_ticks_were_asked_for_takes_none_of_them(anew):
-    desk = Desk()
-    desk.take(timely(1, group=6), timely(2), timely(3, group=6), timely(4))
-    desk.intake.assign_timestamps()
-    del desk.by_group[5]
-    if anew:
-        desk.by_group[5] = Door(5, desk.seen)
-    desk.ready_queue.clear()
-    desk.tell(TICK)
-    assert desk.seen == [("take", 6, 1, TICK), ("take", 6, 3, 3 * TICK)]
-    assert list(desk.ready_queue) == [desk.by_group[6]]
-    assert not desk.replies
+@pytest.mark.parametrize("recreated", [False, True])
+def test_requests_of_replica_removed_during_oracle_call_are_dropped(recreated):
+    store = DispatcherStore()
+    store.submit(
+        timestamped_query(1, group=6), timestamped_query(2), timestamped_query(3, group=6), timestamped_query(4)
+    )
+    store.dispatcher.assign_timestamps()
+    del store.by_group[5]
+    if recreated:
+        store.by_group[5] = FakeReplica(5, store.delivered)
+    store.ready_queue.clear()
+    store.answer_timestamps(TS_STEP)
+    assert store.delivered == [("handle_request", 6, 1, TS_STEP), ("handle_request", 6, 3, 3 * TS_STEP)]
+    assert list(store.ready_queue) == [store.by_group[6]]
+    assert not store.replies
 
 
-# -- elsewhere -------------------------------------------------------------------------------------------------------
+# -- groups without a local replica ----------------------------------------------------------------------------------
 
 
-def test_of_a_group_that_is_not_here_nothing_is_known():
-    desk = Desk()
-    desk.take(request(1, group=9), command(2, group=9), timely(3, group=9), request(4, 9, TransferLeader(1)))
-    assert desk.replies == dict.fromkeys((1, 2, 3, 4), GroupNotFound(9))
-    desk.intake.assign_timestamps()
-    assert not desk.asked
+def test_unknown_group_replies_group_not_found():
+    store = DispatcherStore()
+    store.submit(
+        request(1, group=9), command(2, group=9), timestamped_query(3, group=9), request(4, 9, TransferLeader(1))
+    )
+    assert store.replies == dict.fromkeys((1, 2, 3, 4), GroupNotFound(9))
+    store.dispatcher.assign_timestamps()
+    assert not store.timestamp_requests
 
 
-def test_who_asks_for_group_0_elsewhere_is_sent_to_a_member_with_its_address_each_copy_to_the_next_one():
-    desk = Desk()
-    del desk.by_group[0]
-    desk.take(*(request(copy, group=0) for copy in range(4)))
-    assert desk.replies == {copy: NotLeader(0, node, f"n{node}") for copy, node in enumerate((1, 3, 4, 1))}
-    desk.members = ()
-    desk.take(request(7, group=0))
-    assert desk.replies[7] == GroupNotFound(0)
+def test_pd_requests_are_redirected_round_robin():
+    store = DispatcherStore()
+    del store.by_group[0]
+    store.submit(*(request(request_id, group=0) for request_id in range(4)))
+    assert store.replies == {request_id: NotLeader(0, node, f"n{node}") for request_id, node in enumerate((1, 3, 4, 1))}
+    store.members = ()
+    store.submit(request(7, group=0))
+    assert store.replies[7] == GroupNotFound(0)
 
 
-def test_group_0_takes_its_requests_where_it_is():
-    desk = Desk()
-    desk.take(request(1, group=0))
-    assert (desk.seen, desk.replies) == ([("take", 0, 1, 0)], {})
+def test_local_pd_replica_receives_its_requests():
+    store = DispatcherStore()
+    store.submit(request(1, group=0))
+    assert (store.delivered, store.replies) == ([("handle_request", 0, 1, 0)], {})
 
 
-def test_commands_wait_for_those_before_them_in_their_group_but_not_for_long():
-    desk = Desk()
-    desk.by_group[5].batch_window, desk.by_group[5].proposed = BatchWindow(0.0), True
-    desk.take(command(1), command(2, group=6), request(3))
-    assert desk.seen == [("take", 6, 2, 0), ("take", 5, 3, 0)], "another group, and a query"
-    assert (desk.intake.wake_at, desk.intake.release_batches()) == (BATCH_WAIT_SECONDS, False)
-    desk.by_group[5].proposed = False
-    desk.take(command(4))  # who comes while others are held joins them
-    assert desk.intake.release_batches()
-    assert desk.seen[2:] == [("take", 5, 1, 0), ("take", 5, 4, 0)]
+def test_commands_wait_for_batch_window_of_their_group():
+    store = DispatcherStore()
+    store.by_group[5].batch_window, store.by_group[5].proposed = BatchWindow(0.0), True
+    store.submit(command(1), command(2, group=6), request(3))
+    assert store.delivered == [("handle_request", 6, 2, 0), ("handle_request", 5, 3, 0)], (
+        "another group's command and a query do not wait"
+    )
+    assert (store.dispatcher.wake_at, store.dispatcher.release_batches()) == (BATCH_WAIT_SECONDS, False)
+    store.by_group[5].proposed = False
+    store.submit(command(4))  # A new command queues behind the waiting ones.
+    assert store.dispatcher.release_batches()
+    assert store.delivered[2:] == [("handle_request", 5, 1, 0), ("handle_request", 5, 4, 0)]
 
 
-def test_what_is_held_has_a_limit_an_age_and_can_be_refused(monkeypatch):
-    monkeypatch.setattr(intake_module, "INBOX_REQUESTS_MAX", 2)
-    desk = Desk()
-    desk.is_busy = True
-    desk.take(command(1), command(2), command(3))
-    assert desk.replies == {3: OVERLOADED}
-    desk.now = REQUEST_TIMEOUT_SECONDS + 1.0
-    desk.is_busy = False
-    desk.intake.release_batches()
-    assert not desk.seen, "who sent them has given up long ago"
-    desk.is_busy = True
-    desk.take(command(4))
-    desk.intake.reject_batched("the disk is full")
-    assert desk.replies[4] == Busy("the disk is full")
-    desk.intake.release_batches()
-    assert not desk.seen
+def test_batched_commands_are_limited_expire_and_can_be_rejected(monkeypatch):
+    monkeypatch.setattr(dispatcher, "INBOX_REQUESTS_MAX", 2)
+    store = DispatcherStore()
+    store.is_busy = True
+    store.submit(command(1), command(2), command(3))
+    assert store.replies == {3: OVERLOADED}
+    store.now = REQUEST_TIMEOUT_SECONDS + 1.0
+    store.is_busy = False
+    store.dispatcher.release_batches()
+    assert not store.delivered, "the clients have already timed out"
+    store.is_busy = True
+    store.submit(command(4))
+    store.dispatcher.reject_batched("the disk is full")
+    assert store.replies[4] == Busy("the disk is full")
+    store.dispatcher.release_batches()
+    assert not store.delivered
 
 
-def test_who_does_not_lead_says_so_without_a_tick():
-    desk = Desk()
-    desk.by_group[5].is_follower = True
-    desk.take(timely(1), timely(2, group=6))
-    desk.intake.assign_timestamps()
-    assert [count for count, _ in desk.asked] == [1]
-    assert desk.seen == [("take", 5, 1, 0)]
+def test_follower_gets_request_without_a_timestamp():
+    store = DispatcherStore()
+    store.by_group[5].is_follower = True
+    store.submit(timestamped_query(1), timestamped_query(2, group=6))
+    store.dispatcher.assign_timestamps()
+    assert [count for count, _ in store.timestamp_requests] == [1]
+    assert store.delivered == [("handle_request", 5, 1, 0)]

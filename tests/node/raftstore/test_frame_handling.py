@@ -1,4 +1,4 @@
-"""What a node makes of messages that cannot be right, or that it has no room for."""
+"""Raft messages that reveal lost log entries, or that arrive while the memtable is full."""
 
 from collections.abc import Callable
 
@@ -9,21 +9,28 @@ from argosy.node.protocol.events import Frame, FrameKind
 from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.raft.messages import Entry, EntryId, EntryKind, Heartbeat, Quiesce, RaftMessage
 from argosy.node.raftstore import inbox
-from tests.node.raftstore.test_store import GROUP, LINK, Node
+from tests.node.raftstore.test_store import CONN_ID, GROUP, Node
 
 
-@pytest.mark.parametrize("naming", [lambda commit: Heartbeat(1, commit, 0), lambda commit: Quiesce(1, commit)])
-def test_a_node_that_lacks_what_it_has_acknowledged_stops_and_says_so(naming: Callable[[int], RaftMessage]) -> None:
+@pytest.mark.parametrize(
+    "make_message",
+    [lambda commit: Heartbeat(1, commit, 0), lambda commit: Quiesce(1, commit)],
+    ids=["heartbeat", "quiesce"],
+)
+def test_node_stops_if_it_lost_acknowledged_entries(make_message: Callable[[int], RaftMessage]) -> None:
     node = Node()
-    node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))  # up to 2; the leader knows of 3
+    # The log ends at index 2, so commit index 3 reveals a loss.
+    node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))
     for commit in (2, 3):
-        assert node.host.stop_reason is None
-        stop = node.step(Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, naming(commit)),))).stop_reason
-    assert stop is not None and f"lacks what it has acknowledged in group {GROUP}" in stop
+        assert node.store.stop_reason is None
+        stop = node.step(
+            Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, make_message(commit)),))
+        ).stop_reason
+    assert stop is not None and f"has lost log entries that it acknowledged in group {GROUP}" in stop
 
 
-def test_with_too_much_that_is_not_durable_a_node_follows_group_0_alone(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its entries take no room, and all others wait for them: for ticks, say."""
+def test_full_memtable_accepts_appends_only_for_pd(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The placement driver's entries are small, and all other groups depend on them, for example for timestamps."""
     node = Node()
     monkeypatch.setattr(node.state, "load", lambda: FOLLOWER_LOAD_MAX)
     entry = Entry(1, EntryKind.COMMAND, b"x")

@@ -1,3 +1,5 @@
+"""Decoding of the rows of incoming frames."""
+
 import pytest
 
 from argosy.node.base.codec import encode
@@ -11,7 +13,7 @@ from argosy.node.raftstore.inbox import decode_raft_messages, decode_replies, de
 BODY = encode(Done())
 
 
-def test_requests_arrive_with_their_time_and_link():
+def test_decoded_request_has_connection_and_arrival_time():
     (request,) = decode_requests(7, ((3, 1, 2, BODY),), 5.0)
     assert (request.conn_id, request.request_id, request.group_id, request.range_version, request.message) == (
         7,
@@ -23,11 +25,11 @@ def test_requests_arrive_with_their_time_and_link():
     assert (request.arrived_at, request.ts) == (5.0, 0)
 
 
-def test_replies_raft_and_support_arrive_decoded():
-    beat, question = Heartbeat(3, 4, 5), GetQuiesced(9)
+def test_replies_raft_and_support_messages_are_decoded():
+    heartbeat, query = Heartbeat(3, 4, 5), GetQuiesced(9)
     assert decode_replies(((1, encode(Busy())),)) == [(1, Busy())]
-    assert decode_raft_messages((encode_raft_row(2, 1, 3, beat),)) == [(2, 1, 3, beat)]
-    assert decode_support_messages((encode(question),)) == [question]
+    assert decode_raft_messages((encode_raft_row(2, 1, 3, heartbeat),)) == [(2, 1, 3, heartbeat)]
+    assert decode_support_messages((encode(query),)) == [query]
 
 
 @pytest.mark.parametrize(
@@ -41,6 +43,6 @@ def test_replies_raft_and_support_arrive_decoded():
         (decode_support_messages, (b"\xff",)),
     ],
 )
-def test_any_other_form_is_malformed_and_nothing_else(read, payload):
+def test_invalid_payload_raises_malformed(read, payload):
     with pytest.raises(Malformed):
         read(payload)

@@ -1,4 +1,4 @@
-"""What a node passes on for those who do not reach another one."""
+"""Proxying of requests for senders that cannot reach the target node."""
 
 import pytest
 
@@ -7,11 +7,11 @@ from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import GetProgress, NotLeader, ProgressResponse, Refused
 from argosy.node.raftstore.proxy import ProxyRequest
-from tests.node.raftstore.test_dispatcher import Desk, request
+from tests.node.raftstore.test_dispatcher import DispatcherStore, request
 
 
-class Linked(Desk):
-    """There is a link to node 3."""
+class ConnectedStore(DispatcherStore):
+    """A store with a connection to node 3."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -21,29 +21,31 @@ class Linked(Desk):
         return node == 3
 
 
-def test_what_another_node_does_not_answer_is_not_answered_here():
-    desk, order = Linked(), ProxyRequest(3, 5, 1, encode(GetProgress()))
-    desk.take(request(1, 0, order), request(2, 0, order))
-    assert desk.sent == [(1, GetProgress()), (2, GetProgress())]
-    desk.coroutines.on_reply(1, ProgressResponse(7, ()))
-    desk.coroutines.step(REQUEST_TIMEOUT_SECONDS)
-    assert desk.replies == {1: ProgressResponse(7, ())}
+def test_proxy_sends_no_reply_if_target_times_out():
+    store, proxied = ConnectedStore(), ProxyRequest(3, 5, 1, encode(GetProgress()))
+    store.submit(request(1, 0, proxied), request(2, 0, proxied))
+    assert store.sent == [(1, GetProgress()), (2, GetProgress())]
+    store.coroutines.on_reply(1, ProgressResponse(7, ()))
+    store.coroutines.step(REQUEST_TIMEOUT_SECONDS)
+    assert store.replies == {1: ProgressResponse(7, ())}
 
 
-def test_what_cannot_be_passed_on_is_told_so():
-    desk, body = Linked(), encode(GetProgress())
-    desk.take(request(1, 0, ProxyRequest(4, 5, 1, body)))
-    assert desk.replies == {1: NotLeader(5, 0)}, "there is no link to node 4"
-    desk.take(
+def test_unreachable_target_and_invalid_request_are_rejected():
+    store, body = ConnectedStore(), encode(GetProgress())
+    store.submit(request(1, 0, ProxyRequest(4, 5, 1, body)))
+    assert store.replies == {1: NotLeader(5, 0)}, "there is no connection to node 4"
+    store.submit(
         request(2, 0, ProxyRequest(3, 5, 1, b"?")),
         request(3, 0, ProxyRequest(3, 0, 0, encode(ProxyRequest(4, 5, 1, body)))),
     )
-    assert desk.replies[2] == desk.replies[3] == Refused("this is nothing to pass on")
-    assert not desk.sent
+    assert (
+        store.replies[2] == store.replies[3] == Refused("the proxied request is malformed or is itself a proxy request")
+    )
+    assert not store.sent
 
 
-@pytest.mark.parametrize(("group", "span"), [(-1, 1), (5, -1)])
-def test_what_no_row_can_hold_is_never_to_be_passed_on(group, span):
-    """Who sends it loses his link; the node would stop when it writes the row."""
+@pytest.mark.parametrize(("group", "range_version"), [(-1, 1), (5, -1)])
+def test_proxy_request_with_negative_field_is_malformed(group, range_version):
+    """The sender loses its connection. Otherwise the node would stop when it encodes the forwarded row."""
     with pytest.raises(Malformed):
-        decode(encode((32, 3, group, span, b"")))
+        decode(encode((32, 3, group, range_version, b"")))

@@ -1,4 +1,4 @@
-"""One node of a group of two, its disks in the test's hands: nothing is promised or forgotten too early."""
+"""One store in a group of two, with disks that the test controls: nothing is acknowledged or deleted too early."""
 
 from typing import Any
 
@@ -42,31 +42,31 @@ from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.testing.sim.disk import MemoryLogStore, SimDisk
 from argosy.testing.sim.state_store import MemoryStateStore
 
-TWO = Configuration(1, 3, (Member(1, 1), Member(2, 2)))
-GROUP, LINK = 5, 11
+TWO_VOTERS = Configuration(1, 3, (Member(1, 1), Member(2, 2)))
+GROUP, CONN_ID = 5, 11
 
 
-class Echo:
-    """A machine that applies anything."""
+class EchoMachine:
+    """A state machine that accepts every command."""
 
-    configuration = TWO
+    configuration = TWO_VOTERS
     frozen_merge_id = state_version = 0
     membership_locked = False
 
-    def __init__(self, number: int, mark: bytes, view: Any) -> None:
-        self._mark = mark
+    def __init__(self, group_id: int, machine_state: bytes, view: Any) -> None:
+        self._state = machine_state
 
     def encode_state(self) -> bytes:
-        return self._mark
+        return self._state
 
     def span(self) -> tuple[bytes, bytes]:
-        return self.span_of_state(self._mark)
+        return self.span_of_state(self._state)
 
     def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
         return b"\x01", b"\x02" if machine_state == b"echo" else b"\x03"
 
     def restore(self, machine_state: bytes) -> None:
-        self._mark = machine_state
+        self._state = machine_state
 
     def has_absorbed(self, other: Any) -> bool:
         return False
@@ -88,7 +88,7 @@ class Echo:
         return ()
 
 
-class Routes:
+class FakeRoutes:
     def address(self, node: int) -> str | None:
         return f"n{node}:1"
 
@@ -103,323 +103,345 @@ class Routes:
 
 
 class Node:
-    """Node 2, with the leader's node at the other end of `LINK`. Time stands still unless `now` is moved."""
+    """Node 2, connected to the leader's node by `CONN_ID`. Its `step` keeps the time at 0."""
 
     def __init__(
         self,
         leases: bool = False,
         settings: NodeSettings | None = None,
-        mark: Any = None,
+        replica_state: Any = None,
         frames=(),
         **logs: RecoveredLog,
     ) -> None:
         disk = SimDisk()
-        disk.logs.update({int(number[1:]): log for number, log in logs.items()})
-        disk.replica_states[GROUP] = mark or (1, encode_replica_state(2, TWO, b"echo", INITIAL_ENTRY_ID))
-        later = lambda seconds, act: None  # noqa: E731  (the test answers for the disks)
-        self.state = MemoryStateStore(disk, later, lambda: 0.0)
-        assembly = StoreHooks(Echo, {}, lambda count: iter(()), lambda: None, Routes())  # type: ignore[arg-type]
-        journal = MemoryLogStore(disk, later, lambda: 0.0)
-        identity = NodeIdentity(b"c" * 16, 2, 1, "n2:1")
-        self.host = Store(
-            identity, journal, self.state, assembly, lambda: 0.5, settings or NodeSettings(leases=leases), 0.0
+        disk.logs.update({int(group_id[1:]): log for group_id, log in logs.items()})
+        disk.replica_states[GROUP] = replica_state or (
+            1,
+            encode_replica_state(2, TWO_VOTERS, b"echo", INITIAL_ENTRY_ID),
         )
-        self.first = self.step(Connected(LINK, Hello(PeerRole.NODE, b"c" * 16, 1, 1, "n1:1", ())), *frames)
+        schedule_io = lambda seconds, operation: None  # noqa: E731  (The test reports disk completions itself.)
+        self.state = MemoryStateStore(disk, schedule_io, lambda: 0.0)
+        hooks = StoreHooks(EchoMachine, {}, lambda count: iter(()), lambda: None, FakeRoutes())  # type: ignore[arg-type]
+        log_store = MemoryLogStore(disk, schedule_io, lambda: 0.0)
+        identity = NodeIdentity(b"c" * 16, 2, 1, "n2:1")
+        self.store = Store(
+            identity, log_store, self.state, hooks, lambda: 0.5, settings or NodeSettings(leases=leases), 0.0
+        )
+        self.host = self.store  # The name that test_coroutine.py and test_space.py use.
+        self.first = self.step(Connected(CONN_ID, Hello(PeerRole.NODE, b"c" * 16, 1, 1, "n1:1", ())), *frames)
 
     def step(self, *events: Any) -> Any:
-        return self.host.step(0.0, events)
+        return self.store.step(0.0, events)
 
     def append(self, base: EntryId, *entries: Entry, commit: int = 1) -> Any:
-        return self.step(Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, Append(1, base, entries, commit)),)))
+        return self.step(
+            Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, Append(1, base, entries, commit)),))
+        )
 
 
-def said(effects: Any) -> list[Any]:
+def sent_raft_messages(effects: Any) -> list[Any]:
     return [decode_raft_row(row)[3] for _, kind, rows in effects.sends if kind == FrameKind.RAFT for row in rows]
 
 
-def answers(effects: Any) -> list[Any]:
+def sent_replies(effects: Any) -> list[Any]:
     return [decode(body) for _, kind, rows in effects.sends if kind == FrameKind.REPLIES for _, body in rows]
 
 
-def test_a_disk_that_does_not_answer_is_told_until_it_does():
+def test_stalled_disk_is_reported_until_it_responds():
     node = Node()
     node.step(LogSynced(node.first.record.sequence))
-    node.host.step(9.0, ())
-    assert node.host.write_stall_reason() == "", "it has nothing to answer for"
+    node.store.step(9.0, ())
+    assert node.store.write_stall_reason() == "", "no write is in flight"
     record = node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x")).record
-    node.host.step(2.9, ())
-    assert node.host.write_stall_reason() == ""
-    node.host.step(4.0, ())
-    assert node.host.write_stall_reason() == "node 2 takes no writes: its disk has not answered for 4 s"
+    node.store.step(2.9, ())
+    assert node.store.write_stall_reason() == ""
+    node.store.step(4.0, ())
+    assert node.store.write_stall_reason() == "node 2 takes no writes: its disk has not responded for 4 s"
     node.step(LogSynced(record.sequence))
-    assert node.host.write_stall_reason() == ""
+    assert node.store.write_stall_reason() == ""
 
 
-def test_an_append_is_acknowledged_only_when_its_record_is_synced():
+def test_append_is_acknowledged_only_after_sync():
     node = Node()
     effects = node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))
     assert effects.record is not None
-    assert not said(effects)
-    again = node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))
-    assert not said(again), "a copy that needs no record of its own waits for the first one's"
-    assert AppendReply(1, 2) in said(node.step(LogSynced(effects.record.sequence)))
+    assert not sent_raft_messages(effects)
+    duplicate = node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))
+    assert not sent_raft_messages(duplicate), "a duplicate needs no record, but waits for the original's record"
+    assert AppendReply(1, 2) in sent_raft_messages(node.step(LogSynced(effects.record.sequence)))
 
 
-def test_a_leader_that_the_configuration_does_not_name_is_answered_where_it_spoke_from():
+def test_leader_missing_from_configuration_is_answered_on_its_connection():
     node = Node()
     append = Append(1, EntryId(1, 1), (Entry(1, EntryKind.COMMAND, b"x"),), 1)
-    effects = node.step(Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 9, 2, append),)))
+    effects = node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 9, 2, append),)))
     sends = node.step(LogSynced(effects.record.sequence)).sends
-    assert [(kind, decode_raft_row(rows[0])[2]) for link, kind, rows in sends if link == LINK] == [(FrameKind.RAFT, 9)]
+    assert [(kind, decode_raft_row(rows[0])[2]) for conn_id, kind, rows in sends if conn_id == CONN_ID] == [
+        (FrameKind.RAFT, 9)
+    ]
 
 
-def test_an_entry_is_applied_only_when_the_own_journal_holds_it():
+def test_entry_is_applied_only_after_local_sync():
     node = Node()
     effects = node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"), commit=2)
-    raft = node.host.replicas.by_group[GROUP].raft
+    raft = node.store.replicas.by_group[GROUP].raft
     assert (raft.commit, raft.applied) == (2, 1)
     node.step(LogSynced(effects.record.sequence))
     assert raft.applied == 2
 
 
-def test_what_is_to_be_durable_leaves_before_what_is_committed_is_applied():
+def test_log_record_is_issued_before_deferred_apply():
     node = Node(settings=NodeSettings(leases=False, deferred_apply_bytes=0))
-    raft = node.host.replicas.by_group[GROUP].raft
+    raft = node.store.replicas.by_group[GROUP].raft
     first = node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))
     node.step(LogSynced(first.record.sequence))
     second = node.append(EntryId(2, 1), Entry(1, EntryKind.COMMAND, b"y"), commit=2)
     assert second.record is not None
     assert (raft.commit, raft.applied) == (2, 1)
-    assert node.host.wake_at <= 0.0, "the rest is due at once"
+    assert node.store.wake_at <= 0.0, "the deferred apply is due immediately"
     node.step()
     assert raft.applied == 2
-    assert node.host.wake_at > 0.0
+    assert node.store.wake_at > 0.0
     node.step(LogSynced(second.record.sequence))
     assert node.append(EntryId(3, 1), commit=3).record is None
-    assert raft.applied == 3, "nothing is to be made durable, so nothing is waited for"
+    assert raft.applied == 3, "a step without a log record does not defer the apply"
 
 
-def test_a_log_is_forgotten_only_when_the_tombstone_is_durable():
+def test_log_is_deleted_only_after_tombstone_is_durable():
     node = Node()
-    node.host.replicas.remove(GROUP, 2)
+    node.store.replicas.remove(GROUP, 2)
     assert node.step().record is None
     assert node.step(StateFlushed(((GROUP, 1),))).record is None, "an earlier batch of the group is not the tombstone"
     record = node.step(StateFlushed(((GROUP, 0),))).record
     assert [(each.group_id, each.destroyed) for each in record.groups] == [(GROUP, True)]
 
 
-def test_a_removed_replica_is_not_made_again_by_a_late_message():
+def test_late_message_does_not_recreate_removed_replica():
     node = Node()
-    node.host.replicas.remove(GROUP, 2)
+    node.store.replicas.remove(GROUP, 2)
     record = node.step(StateFlushed(((GROUP, 0),))).record
     node.step(LogSynced(record.sequence))
     node.append(EntryId(1, 1))
-    assert GROUP not in node.host.replicas.by_group
-    node.step(named_anew())
-    assert node.host.replicas.by_group[GROUP].replica_id == 3, "the next replica id is a new member"
+    assert GROUP not in node.store.replicas.by_group
+    node.step(frame_for_next_replica())
+    assert node.store.replicas.by_group[GROUP].replica_id == 3, "the next replica id is a new member"
 
 
-def named_anew() -> Frame:
-    """A message to the next replica of the group here."""
-    return Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 3, Append(1, EntryId(1, 1), (), 1)),))
+def frame_for_next_replica() -> Frame:
+    """Return a message for the group's next replica on this node."""
+    return Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 3, Append(1, EntryId(1, 1), (), 1)),))
 
 
-def test_a_replica_is_not_made_anew_before_the_log_of_the_old_one_is_durably_forgotten():
+def test_new_replica_waits_for_durable_deletion_of_old_log():
     node = Node()
-    node.host.replicas.remove(GROUP, 2)
+    node.store.replicas.remove(GROUP, 2)
     record = node.step(StateFlushed(((GROUP, 0),))).record
-    node.step(named_anew())
-    assert GROUP not in node.host.replicas.by_group, "else a mark that knows nothing may stand beside the old log"
+    node.step(frame_for_next_replica())
+    assert GROUP not in node.store.replicas.by_group, (
+        "a crash could leave the new replica's empty state beside the old log"
+    )
     node.step(LogSynced(record.sequence - 1))
-    node.step(named_anew())
-    assert GROUP not in node.host.replicas.by_group
+    node.step(frame_for_next_replica())
+    assert GROUP not in node.store.replicas.by_group
     node.step(LogSynced(record.sequence))
-    node.step(named_anew())
-    assert node.host.replicas.by_group[GROUP].replica_id == 3
+    node.step(frame_for_next_replica())
+    assert node.store.replicas.by_group[GROUP].replica_id == 3
 
 
-def test_neither_is_one_whose_node_died_between_the_tombstone_and_the_forgetting():
+def test_new_replica_waits_for_log_deletion_after_crash():
     log = RecoveredLog((1, 0, 1), (1, 1), [Entry(1, EntryKind.COMMAND, b"x")])
-    node = Node(mark=(0, encode_tombstone(3)), g5=log)
+    node = Node(replica_state=(0, encode_tombstone(3)), g5=log)
     record = node.first.record
     assert [(each.group_id, each.destroyed) for each in record.groups] == [(GROUP, True)]
-    node.step(named_anew())
-    assert GROUP not in node.host.replicas.by_group
+    node.step(frame_for_next_replica())
+    assert GROUP not in node.store.replicas.by_group
     node.step(LogSynced(record.sequence))
-    node.step(named_anew())
-    assert node.host.replicas.by_group[GROUP].replica_id == 3
+    node.step(frame_for_next_replica())
+    assert node.store.replicas.by_group[GROUP].replica_id == 3
 
 
-def test_who_asks_a_replica_that_has_left_hears_that_it_does_not_lead():
+def test_probe_of_removed_replica_gets_stepped_down():
     node = Node()
-    asked = Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, ProbeLeader(7)),))
-    assert not [each for each in said(node.step(asked)) if type(each) is SteppedDown], (
-        "it is here, and speaks for itself"
+    probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, ProbeLeader(7)),))
+    assert not [each for each in sent_raft_messages(node.step(probe)) if type(each) is SteppedDown], (
+        "an existing replica answers for itself"
     )
-    node.host.replicas.remove(GROUP, 2)
-    assert said(node.step(asked)) == [SteppedDown(7)], "its tombstone is on its way"
-    later = Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 3, ProbeLeader(7)),))
-    assert said(node.step(later)) == [], "one that comes after it may lead"
+    node.store.replicas.remove(GROUP, 2)
+    assert sent_raft_messages(node.step(probe)) == [SteppedDown(7)], "the tombstone need not be durable"
+    later_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 3, ProbeLeader(7)),))
+    assert sent_raft_messages(node.step(later_probe)) == [], "a later replica may be the leader"
     node.step(StateFlushed(((GROUP, 0),)))
-    assert said(node.step(asked)) == [SteppedDown(7)]
-    newer = Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 9, ProbeLeader(7)),))
-    assert said(node.step(newer)) == [], "of a replica that was never here nothing is known"
+    assert sent_raft_messages(node.step(probe)) == [SteppedDown(7)]
+    unknown_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 9, ProbeLeader(7)),))
+    assert sent_raft_messages(node.step(unknown_probe)) == [], (
+        "nothing is known about a replica that was never on this node"
+    )
 
 
-def test_a_replica_that_was_dropped_within_a_step_shares_its_nodes_no_longer():
+def test_replica_removed_mid_step_stops_support_requests():
     node = Node(leases=True)
-    asked = [kind for _, kind, _ in node.host.step(1.0, ()).sends]
-    assert FrameKind.SUPPORT in asked, "a node that shares a group is asked for support"
-    node.host.schedule(node.host.replicas.by_group[GROUP])
-    node.host.replicas.remove(GROUP, 2)
-    node.host.step(1.0, ())
-    assert not node.host.step(2.0, ()).sends
+    frame_kinds = [kind for _, kind, _ in node.store.step(1.0, ()).sends]
+    assert FrameKind.SUPPORT in frame_kinds, "a node that shares a group is asked for support"
+    node.store.schedule(node.store.replicas.by_group[GROUP])
+    node.store.replicas.remove(GROUP, 2)
+    node.store.step(1.0, ())
+    assert not node.store.step(2.0, ()).sends
 
 
-def test_a_vote_stands_though_the_mark_of_its_replica_was_not_durable():
+def test_vote_survives_without_durable_replica_state():
     node = Node(g7=RecoveredLog((4, 1, 0)))
-    node.step(Frame(LINK, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(1, EntryId(1, 1), (), 1)),)))
-    raft = node.host.replicas.by_group[7].raft
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(1, EntryId(1, 1), (), 1)),)))
+    raft = node.store.replicas.by_group[7].raft
     assert (raft.term, raft.vote) == (4, 1)
 
 
 @pytest.mark.parametrize(
     ("entries", "last"), [([], INITIAL_ENTRY_ID), ([Entry(4, EntryKind.COMMAND, b"x")], EntryId(2, 4))]
 )
-def test_a_right_side_is_made_again_as_it_was_when_its_split_is_applied_again(entries, last):
+def test_replayed_split_restores_right_side_with_its_log(entries, last):
     left = RecoveredLog((1, 0, 2), INITIAL_ENTRY_ID, [Entry(1, EntryKind.COMMAND, b"split")])
-    early = Frame(LINK, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),))
+    early = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),))
     node = Node(frames=[early], g7=RecoveredLog((4, 1, 1), INITIAL_ENTRY_ID, entries), **{f"g{GROUP}": left})
-    assert 7 not in node.host.replicas.by_group, "only its split knows what it is"
-    parent = node.host.replicas.by_group[GROUP]
-    node.host.replicas.apply_split(parent, StartGroup(7, 0, encode_configuration(TWO), b"echo"))
-    made = node.host.replicas.by_group[7]
-    assert made.machine is not None
-    assert (made.raft.term, made.raft.vote, made.raft.last_entry_id) == (4, 1, last)
+    assert 7 not in node.store.replicas.by_group, "only the replayed split can recreate the replica"
+    parent = node.store.replicas.by_group[GROUP]
+    node.store.replicas.apply_split(parent, StartGroup(7, 0, encode_configuration(TWO_VOTERS), b"echo"))
+    right = node.store.replicas.by_group[7]
+    assert right.machine is not None
+    assert (right.raft.term, right.raft.vote, right.raft.last_entry_id) == (4, 1, last)
 
 
-def test_who_has_the_log_of_a_right_side_knows_that_its_split_is_committed():
+def test_split_persists_parent_commit_index_with_right_side_log():
     node = Node()
     node.append(INITIAL_ENTRY_ID, Entry(1, EntryKind.COMMAND, b"split"), commit=2)
-    parent = node.host.replicas.by_group[GROUP]
-    node.host.replicas.apply_split(parent, StartGroup(7, 0, encode_configuration(TWO), b"echo"))
+    parent = node.store.replicas.by_group[GROUP]
+    node.store.replicas.apply_split(parent, StartGroup(7, 0, encode_configuration(TWO_VOTERS), b"echo"))
     persisted = {each.group_id: each for each in node.step().record.groups}
     assert (persisted[7].base, persisted[GROUP].hard_state) == (INITIAL_ENTRY_ID, (1, 0, 2))
 
 
-def led(node: Node) -> Any:
-    """The group, led by this node; its other member learns."""
-    group = node.host.replicas.by_group[GROUP]
-    group.raft.configuration = Configuration(1, 3, (Member(2, 2),))
-    node.host.schedule(group)
-    group.raft.step(Campaign())
+def become_leader(node: Node) -> Any:
+    """Make this node the only voter and leader of the group, and return its replica. Node 1 is a follower."""
+    replica = node.store.replicas.by_group[GROUP]
+    replica.raft.configuration = Configuration(1, 3, (Member(2, 2),))
+    node.store.schedule(replica)
+    replica.raft.step(Campaign())
     elected = node.step().record
     first = node.step(LogSynced(elected.sequence)).record
     if first is not None:
         node.step(LogSynced(first.sequence))
-    assert group.leader_term
-    group.pending().node_by_replica[1] = 1
-    return group
+    assert replica.leader_term
+    replica.pending().node_by_replica[1] = 1
+    return replica
 
 
-def dump(node: Node, group: Any, mark: bytes, chunks: list[bytes]) -> Any:
-    """What the node does when the rows for a snapshot are there."""
-    node.host.snapshots.queue_snapshot(group, 1)
+def export_snapshot(node: Node, replica: Any, machine_state: bytes, chunks: list[bytes]) -> Any:
+    """Queue a snapshot, complete its export, and return the effects of that step."""
+    node.store.snapshots.queue_snapshot(replica, 1)
     return node.step(
         SnapshotExported(
-            node.host.snapshots._last_export_id, 1, encode_replica_state(2, TWO, mark, INITIAL_ENTRY_ID), chunks
+            node.store.snapshots._last_export_id,
+            1,
+            encode_replica_state(2, TWO_VOTERS, machine_state, INITIAL_ENTRY_ID),
+            chunks,
         )
     )
 
 
-def pieces(effects: Any) -> list[int]:
+def chunk_positions(effects: Any) -> list[int]:
     return [payload[3] for _, kind, payload in effects.sends if kind == FrameKind.SNAPSHOT]
 
 
-def test_a_snapshot_whose_mark_has_another_span_is_not_sent():
+def test_snapshot_with_a_different_span_is_not_sent():
     node = Node()
-    group = led(node)
-    assert pieces(dump(node, group, b"echo", [b"rows"])) == [0, -2]
-    assert pieces(dump(node, group, b"before the split", [b"rows"])) == []
+    replica = become_leader(node)
+    assert chunk_positions(export_snapshot(node, replica, b"echo", [b"rows"])) == [0, -2]
+    assert chunk_positions(export_snapshot(node, replica, b"before the split", [b"rows"])) == []
 
 
-def test_the_only_voter_leads_from_the_first_step():
+def test_sole_voter_leads_from_the_first_step():
     alone = Configuration(1, 2, (Member(2, 2),))
-    node = Node(mark=(1, encode_replica_state(2, alone, b"echo", INITIAL_ENTRY_ID)))
-    assert node.host.replicas.by_group[GROUP].raft.leader_state is not None
+    node = Node(replica_state=(1, encode_replica_state(2, alone, b"echo", INITIAL_ENTRY_ID)))
+    assert node.store.replicas.by_group[GROUP].raft.leader_state is not None
 
 
-def test_a_leader_does_what_is_due_when_it_is_touched_and_an_election_waits_for_its_turn():
-    """Many may be due before it, and its followers would ask why they hear nothing."""
+def test_schedule_runs_due_leader_tick_but_not_due_election():
+    """Many replicas may be due before the leader, and its followers would probe it for the missing heartbeats."""
     leader, follower = Node(), Node()
-    for group, moves in ((led(leader), True), (follower.host.replicas.by_group[GROUP], False)):
-        group.store.now = group.raft.deadline = 1.0
-        group.store.schedule(group)
-        assert (group.raft.deadline > 1.0) is moves
+    for replica, deadline_advances in ((become_leader(leader), True), (follower.store.replicas.by_group[GROUP], False)):
+        replica.store.now = replica.raft.deadline = 1.0
+        replica.store.schedule(replica)
+        assert (replica.raft.deadline > 1.0) is deadline_advances
 
 
-def test_a_large_snapshot_waits_for_its_followers_node():
+def test_large_snapshot_is_paced_by_follower_replies():
     node = Node()
-    effects = dump(node, led(node), b"echo", [b"rows"] * 5)
+    effects = export_snapshot(node, become_leader(node), b"echo", [b"rows"] * 5)
     for sent in ([0, 1], [2, 3]):
-        assert pieces(effects) == sent
-        ((_, kind, ((copy, *_),)),) = effects.sends[len(sent) :]
-        assert kind == FrameKind.REQUESTS, "its answer says that all before it has come"
-        effects = node.step(Frame(LINK, FrameKind.REPLIES, ((copy, encode(NotLeader(GROUP, 2))),)))
-    assert pieces(effects) == [4, -6]
+        assert chunk_positions(effects) == sent
+        ((_, kind, ((request_id, *_),)),) = effects.sends[len(sent) :]
+        assert kind == FrameKind.REQUESTS, "the reply confirms that all earlier chunks have arrived"
+        effects = node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
+    assert chunk_positions(effects) == [4, -6]
 
 
-def test_a_large_snapshot_ends_with_the_leadership():
+def test_large_snapshot_stops_on_leadership_loss():
     node = Node()
-    group = led(node)
-    ((_, _, ((copy, *_),)),) = dump(node, group, b"echo", [b"rows"] * 5).sends[2:]
+    replica = become_leader(node)
+    ((_, _, ((request_id, *_),)),) = export_snapshot(node, replica, b"echo", [b"rows"] * 5).sends[2:]
     node.step(
-        Frame(LINK, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, Append(group.raft.term + 1, EntryId(1, 1), (), 1)),))
+        Frame(
+            CONN_ID,
+            FrameKind.RAFT,
+            (encode_raft_row(GROUP, 1, 2, Append(replica.raft.term + 1, EntryId(1, 1), (), 1)),),
+        )
     )
-    effects = node.step(Frame(LINK, FrameKind.REPLIES, ((copy, encode(NotLeader(GROUP, 2))),)))
-    assert pieces(effects) == []
+    effects = node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
+    assert chunk_positions(effects) == []
 
 
-def test_a_large_snapshot_ends_with_its_link():
+def test_large_snapshot_fails_on_disconnect():
     node = Node()
-    group = led(node)
-    dump(node, group, b"echo", [b"rows"] * 5)
-    group.raft.leader_state.set_configuration(TWO, 1)
-    standing = group.raft.leader_state.progress_of(1)
-    standing.state = ProgressState.SNAPSHOT
-    node.step(Disconnected(LINK, 1))
-    assert standing.state is ProgressState.PROBE, "the next heartbeat's answer has the log tried again"
+    replica = become_leader(node)
+    export_snapshot(node, replica, b"echo", [b"rows"] * 5)
+    replica.raft.leader_state.set_configuration(TWO_VOTERS, 1)
+    progress = replica.raft.leader_state.progress_of(1)
+    progress.state = ProgressState.SNAPSHOT
+    node.step(Disconnected(CONN_ID, 1))
+    assert progress.state is ProgressState.PROBE, "the leader probes the log again after the next heartbeat reply"
 
 
-def test_who_does_not_lead_names_who_may_and_where():
+def test_non_leader_redirects_with_node_and_address():
     node = Node()
     node.append(EntryId(1, 1))
-    ask = encode(GroupNotFound(1))  # no request at all: refused by the group as such
-    rows = ((1, GROUP, 1, encode_put()), (2, 0, 0, encode_put()), (3, 9, 0, encode_put()))
-    assert answers(node.step(Frame(7, FrameKind.REQUESTS, rows))) == [
+    non_request = encode(GroupNotFound(1))  # This is not a request, so the replica refuses it.
+    rows = ((1, GROUP, 1, encode_read()), (2, 0, 0, encode_read()), (3, 9, 0, encode_read()))
+    assert sent_replies(node.step(Frame(7, FrameKind.REQUESTS, rows))) == [
         NotLeader(GROUP, 1, "n1:1"), NotLeader(0, 1, "n1:1"), GroupNotFound(9),
     ]  # fmt: skip
-    assert "is not a request" in answers(node.step(Frame(7, FrameKind.REQUESTS, ((4, GROUP, 1, ask),))))[0].reason
+    assert (
+        "is not a request"
+        in sent_replies(node.step(Frame(7, FrameKind.REQUESTS, ((4, GROUP, 1, non_request),))))[0].reason
+    )
 
 
-def test_a_frame_without_sense_closes_its_link_and_nothing_of_it_acts():
+def test_malformed_frame_closes_connection_without_effect():
     node = Node()
-    effects = node.step(Frame(7, FrameKind.REQUESTS, ((1, GROUP, 1, encode_put()), (2, GROUP, 1, b"\xff"))))
+    effects = node.step(Frame(7, FrameKind.REQUESTS, ((1, GROUP, 1, encode_read()), (2, GROUP, 1, b"\xff"))))
     assert effects.disconnects == [7]
     assert not effects.sends
-    assert node.step(Frame(7, FrameKind.RAFT, ())).disconnects == [7], "a client speaks no Raft"
+    assert node.step(Frame(7, FrameKind.RAFT, ())).disconnects == [7], "a client may not send Raft messages"
 
 
-def encode_put() -> bytes:
+def encode_read() -> bytes:
     from argosy.txn.requests.read import ReadRequest
 
     return encode(ReadRequest((b"\x10a",), 1 << 16))
 
 
-def test_a_node_says_who_holds_group_0_and_a_client_does_not():
-    """A client may not have asked for long."""
+def test_pd_addresses_are_learned_from_nodes_but_not_clients():
+    """A client's list may be long out of date."""
     node, known = Node(), ((3, "n3:1"),)
-    node.step(Connected(LINK + 1, Hello(PeerRole.CLIENT, b"c" * 16, 0, 0, "", ((1, "n1:1"),))))
-    node.step(Connected(LINK + 2, Hello(PeerRole.NODE, b"c" * 16, 3, 1, "n3:1", known)))
-    assert node.host.hooks.routes.learned[-1] == known
-    assert ((1, "n1:1"),) not in node.host.hooks.routes.learned
+    node.step(Connected(CONN_ID + 1, Hello(PeerRole.CLIENT, b"c" * 16, 0, 0, "", ((1, "n1:1"),))))
+    node.step(Connected(CONN_ID + 2, Hello(PeerRole.NODE, b"c" * 16, 3, 1, "n3:1", known)))
+    assert node.store.hooks.routes.learned[-1] == known
+    assert ((1, "n1:1"),) not in node.store.hooks.routes.learned

@@ -1,69 +1,73 @@
-"""What a replica seals: rows, applied index and mark belong together, wherever its node may die (traps 4)."""
+"""Atomic apply batches: rows, applied index and replica state must match, whenever the node crashes."""
 
 from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.protocol.state_machine import ApplyResult, StartGroup
 from argosy.node.raft.messages import Append, Configuration, EntryId, Member
-from tests.node.replica.test_handle_ready import OTHERS, configures, entry, follow
+from tests.node.replica.test_handle_ready import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
 from tests.node.support.replica_harness import ReplicaHarness
 
 
-def test_a_mark_is_sealed_only_when_it_or_the_configuration_has_changed():
-    stage = ReplicaHarness(3)
-    changed = Configuration(2, 5, OTHERS.voters, (), (Member(1, 11),))
-    follow(stage, entry(b"a"))
-    stage.receive(3, Append(3, EntryId(2, 3), (entry(b"b"),), 3))
-    stage.sync()
-    stage.machine.saved_state, stage.machine.state_version = b"another", 1
-    stage.receive(3, Append(3, EntryId(3, 3), (entry(b"c"),), 4))
-    stage.sync()
-    stage.receive(3, Append(3, EntryId(4, 3), (configures(changed),), 5))
-    stage.sync()
-    stage.receive(3, Append(3, EntryId(5, 3), (entry(b"d"),), 6))
-    stage.sync()
+def test_replica_state_is_written_only_when_it_changes():
+    harness = ReplicaHarness(3)
+    changed = Configuration(2, 5, WITHOUT_REPLICA_1.voters, (), (Member(1, 11),))
+    append_committed(harness, entry(b"a"))
+    harness.receive(3, Append(3, EntryId(2, 3), (entry(b"b"),), 3))
+    harness.sync()
+    harness.machine.saved_state, harness.machine.state_version = b"another", 1
+    harness.receive(3, Append(3, EntryId(3, 3), (entry(b"c"),), 4))
+    harness.sync()
+    harness.receive(3, Append(3, EntryId(4, 3), (configuration_entry(changed),), 5))
+    harness.sync()
+    harness.receive(3, Append(3, EntryId(5, 3), (entry(b"d"),), 6))
+    harness.sync()
     before = ReplicaHarness(3).raft.configuration
-    assert stage.calls_of("seal") == [
-        ("seal", 2, encode_replica_state(1, before, b"mark")),
-        ("seal", 3, None),
-        ("seal", 4, encode_replica_state(1, before, b"another")),
-        ("seal", 5, encode_replica_state(1, changed, b"another")),
-        ("seal", 6, None),
+    assert harness.calls_of("commit_batch") == [
+        ("commit_batch", 2, encode_replica_state(1, before, b"state")),
+        ("commit_batch", 3, None),
+        ("commit_batch", 4, encode_replica_state(1, before, b"another")),
+        ("commit_batch", 5, encode_replica_state(1, changed, b"another")),
+        ("commit_batch", 6, None),
     ]
 
 
-def test_the_rows_before_a_split_are_sealed_before_its_right_side_begins():
-    effects = [StartGroup(number, 0, b"", b"right") for number in (8, 9)]
-    stage = ReplicaHarness(3)
-    stage.machine.apply_results[b"split"] = ApplyResult("split", effects=effects)
-    follow(stage, entry(b"a"), entry(b"split"), entry(b"b"))
-    assert stage.calls[-7:] == [
+def test_rows_before_split_are_committed_before_right_side_starts():
+    effects = [StartGroup(group_id, 0, b"", b"right") for group_id in (8, 9)]
+    harness = ReplicaHarness(3)
+    harness.machine.apply_results[b"split"] = ApplyResult("split", effects=effects)
+    append_committed(harness, entry(b"a"), entry(b"split"), entry(b"b"))
+    assert harness.calls[-7:] == [
         ("apply", b"a", None),
         ("apply", b"split", None),
-        ("seal", 2, None),
-        ("start group", effects[0]),
-        ("start group", effects[1]),
+        ("commit_batch", 2, None),
+        ("apply_split", effects[0]),
+        ("apply_split", effects[1]),
         ("apply", b"b", None),
-        ("seal", 4, encode_replica_state(1, stage.replica.configuration, b"mark")),
+        ("commit_batch", 4, encode_replica_state(1, harness.replica.configuration, b"state")),
     ]
 
 
-def test_what_has_changed_the_mark_before_a_split_is_sealed_with_the_rows_before_it():
-    """The node may die when only these are durable, and applies none of their entries again (traps 4)."""
-    stage, changed = ReplicaHarness(3), Configuration(2, 5, OTHERS.voters, (), (Member(1, 11),))
-    machine = stage.machine
+def test_state_change_before_split_is_committed_with_preceding_rows():
+    """The node may crash when only these rows are durable, and it does not apply their entries again."""
+    harness, changed = ReplicaHarness(3), Configuration(2, 5, WITHOUT_REPLICA_1.voters, (), (Member(1, 11),))
+    machine = harness.machine
 
     def apply(body, request):
         machine.saved_state, machine.state_version = body, machine.state_version + 1
         return ApplyResult(body, effects=[StartGroup(8, 0, b"", b"right")] if b"split" in body else [])
 
     machine.apply = apply
-    follow(stage, configures(changed), entry(b"split"), entry(b"safe"), entry(b"split again"))
-    marks = {index: mark for _, index, mark in stage.calls_of("seal") if mark is not None}
-    assert (marks.get(2), marks.get(4)) == (
-        encode_replica_state(1, changed, b"mark"),
+    append_committed(harness, configuration_entry(changed), entry(b"split"), entry(b"safe"), entry(b"split again"))
+    replica_states = {
+        index: replica_state
+        for _, index, replica_state in harness.calls_of("commit_batch")
+        if replica_state is not None
+    }
+    assert (replica_states.get(2), replica_states.get(4)) == (
+        encode_replica_state(1, changed, b"state"),
         encode_replica_state(1, changed, b"safe"),
     )
-    stage.receive(3, Append(3, EntryId(5, 3), (entry(b"safer"), entry(b"third split")), 7))
-    stage.sync()
-    assert ("seal", 6, encode_replica_state(1, changed, b"safer")) in stage.calls, (
-        "also where no configuration comes with it"
+    harness.receive(3, Append(3, EntryId(5, 3), (entry(b"safer"), entry(b"third split")), 7))
+    harness.sync()
+    assert ("commit_batch", 6, encode_replica_state(1, changed, b"safer")) in harness.calls, (
+        "the state is also saved without a configuration change"
     )

@@ -1,4 +1,4 @@
-"""A host whose state finds no room: dumps come later, and what does not belong together is refused."""
+"""Disk errors in a store: snapshot exports are retried after a delay, and a mismatched log and state are rejected."""
 
 from typing import Any
 
@@ -10,81 +10,81 @@ from argosy.node.protocol.events import Frame, FrameKind, LogSynced, RecoveredLo
 from argosy.node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.node.replica.replica import encode_replica_state
-from tests.node.raftstore.test_store import GROUP, TWO, Node, said
+from tests.node.raftstore.test_store import GROUP, TWO_VOTERS, Node, sent_raft_messages
 
 
-class Overheard:
-    """A core, and what it is told of snapshots."""
+class RecordingRaft:
+    """A wrapper around a Raft core that records its `SnapshotSent` inputs."""
 
-    def __init__(self, raft: Any, heard: list[Any]) -> None:
+    def __init__(self, raft: Any, reports: list[Any]) -> None:
         self._raft = raft
-        self._heard = heard
+        self._reports = reports
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._raft, name)
 
     def step(self, message: Any) -> None:
         if isinstance(message, SnapshotSent):
-            self._heard.append(message)
+            self._reports.append(message)
         self._raft.step(message)
 
 
-class Leading(Node):
-    """It leads a group of its own, and a follower needs a snapshot."""
+class LeaderNode(Node):
+    """A node that leads its group and has a follower that needs a snapshot."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.group = self.host.replicas.by_group[GROUP]
-        self.group.raft.configuration = Configuration(1, 3, (Member(2, 2),))
-        self.host.schedule(self.group)
-        self.group.raft.step(Campaign())
+        self.replica = self.store.replicas.by_group[GROUP]
+        self.replica.raft.configuration = Configuration(1, 3, (Member(2, 2),))
+        self.store.schedule(self.replica)
+        self.replica.raft.step(Campaign())
         for _ in range(2):
             record = self.step().record
             if record is not None:
                 self.step(LogSynced(record.sequence))
-        assert self.group.leader_term
-        self.group.pending().node_by_replica[1] = 1
-        self.heard: list[Any] = []
-        self.group.raft = Overheard(self.group.raft, self.heard)
+        assert self.replica.leader_term
+        self.replica.pending().node_by_replica[1] = 1
+        self.reports: list[Any] = []
+        self.replica.raft = RecordingRaft(self.replica.raft, self.reports)
 
-    def dump(self) -> int:
-        self.host.snapshots.queue_snapshot(self.group, 1)
-        return self.host.snapshots._last_export_id
+    def start_export(self) -> int:
+        self.store.snapshots.queue_snapshot(self.replica, 1)
+        return self.store.snapshots._last_export_id
 
 
-def test_a_dump_that_found_no_room_is_asked_for_again_only_later():
-    node = Leading()
-    ticket = node.dump()
-    effects = node.step(SnapshotExported(ticket, 0, b"", ()))
+def test_export_without_disk_space_is_retried_after_a_delay():
+    node = LeaderNode()
+    export_id = node.start_export()
+    effects = node.step(SnapshotExported(export_id, 0, b"", ()))
     assert FrameKind.SNAPSHOT not in [kind for _, kind, _ in effects.sends]
-    assert not any(isinstance(each, SnapshotOffer) for each in said(effects))
-    node.host.step(EXPORT_RETRY_SECONDS / 2, ())
-    assert node.heard == []
-    node.host.step(EXPORT_RETRY_SECONDS + 0.1, ())
-    assert [each.base for each in node.heard] == [None]
-    ticket = node.dump()
-    node.step(SnapshotExported(ticket, 1, encode_replica_state(2, TWO, b"echo", INITIAL_ENTRY_ID), [b"rows"]))
-    assert [each.base for each in node.heard] == [None, INITIAL_ENTRY_ID]
+    assert not any(isinstance(each, SnapshotOffer) for each in sent_raft_messages(effects))
+    node.store.step(EXPORT_RETRY_SECONDS / 2, ())
+    assert node.reports == []
+    node.store.step(EXPORT_RETRY_SECONDS + 0.1, ())
+    assert [each.base for each in node.reports] == [None]
+    export_id = node.start_export()
+    node.step(SnapshotExported(export_id, 1, encode_replica_state(2, TWO_VOTERS, b"echo", INITIAL_ENTRY_ID), [b"rows"]))
+    assert [each.base for each in node.reports] == [None, INITIAL_ENTRY_ID]
 
 
-def test_a_dump_of_an_earlier_leadership_is_not_asked_for_again():
-    node = Leading()
-    ticket = node.dump()
-    node.step(SnapshotExported(ticket, 0, b"", ()))
-    node.host.replicas.remove(GROUP, 2)
-    node.host.step(EXPORT_RETRY_SECONDS + 0.1, ())
-    assert node.heard == []
+def test_export_is_not_retried_after_replica_is_removed():
+    node = LeaderNode()
+    export_id = node.start_export()
+    node.step(SnapshotExported(export_id, 0, b"", ()))
+    node.store.replicas.remove(GROUP, 2)
+    node.store.step(EXPORT_RETRY_SECONDS + 0.1, ())
+    assert node.reports == []
 
 
-def test_a_state_ahead_of_its_journal_is_refused_in_words():
+def test_state_that_does_not_match_log_raises_disk_error():
     entries = [Entry(1, EntryKind.COMMAND, b"x")]
-    with pytest.raises(DiskError, match=r"group 5 the state ends at 1, and the journal holds 7 to 8"):
+    with pytest.raises(DiskError, match=r"group 5 is applied up to index 1, but its log covers 7 to 8"):
         Node(g5=RecoveredLog((1, 0, 7), (7, 1), entries))
 
 
-def test_a_frame_in_between_does_not_bring_it_forward():
-    node = Leading()
-    ticket = node.dump()
-    node.step(SnapshotExported(ticket, 0, b"", ()))
+def test_incoming_frame_does_not_shorten_export_retry_delay():
+    node = LeaderNode()
+    export_id = node.start_export()
+    node.step(SnapshotExported(export_id, 0, b"", ()))
     node.step(Frame(7, FrameKind.REQUESTS, ()))
-    assert node.heard == []
+    assert node.reports == []

@@ -1,4 +1,4 @@
-"""What a lapse or a grant of support costs a node with many groups: never more in a step than a few milliseconds."""
+"""Withdrawal and grant of support on a node with many groups: no step may take more than a few milliseconds."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -29,34 +29,34 @@ class FakeRaft:
     leader: int = 2
     fortified_leader: FortifiedLeader | None = None
     inputs: list[Any] = field(default_factory=list)
-    host: Any = None
+    store: Any = None
     now: float = 0.0
     deadline: float = inf
     has_ready: Callable[[], bool] = lambda: False
-    answer: Callable[[], None] = lambda: None
+    on_step: Callable[[], None] = lambda: None
 
     def step(self, event: Any) -> None:
-        self.answer()
+        self.on_step()
         if type(event) is Tick:
-            self.host.ticked.append(self)
+            self.store.ticked.append(self)
         else:
             self.inputs.append(event)
-            self.host.told.append(self)
+            self.store.notified.append(self)
 
 
 @dataclass(eq=False)
-class FakeGroup:
+class FakeReplica:
     group_id: int
     raft: FakeRaft
     replica_id: int = 1
     scheduled_at: float = inf
-    booked: Any = None
+    liveness_configuration: Any = None
     indexed_configuration: Any = None
 
 
 class FakeReplicas:
     def __init__(self) -> None:
-        self.by_group: dict[int, FakeGroup] = {}
+        self.by_group: dict[int, FakeReplica] = {}
 
 
 class FakeOutbox:
@@ -67,8 +67,8 @@ class FakeOutbox:
         self.sent.append((node, body))
 
 
-class Node:
-    """A host as far as liveness needs one: node 1, in its first life, with followers of node 2."""
+class FakeLivenessStore:
+    """The part of a store that `ReplicaLiveness` uses: node 1 in its first incarnation, with followers of node 2."""
 
     def __init__(self, groups: int = GROUPS) -> None:
         self.identity = NodeIdentity(b"c" * 16, 1, 1, "host1:1")
@@ -76,132 +76,136 @@ class Node:
         self.now = 0.0
         self.replicas = FakeReplicas()
         self.outbox = FakeOutbox()
-        self.told: list[FakeRaft] = []
-        self.touched: list[int] = []
+        self.notified: list[FakeRaft] = []
         self.scheduled: list[int] = []
+        self.rescheduled: list[int] = []
         self.ticked: list[FakeRaft] = []
-        self.timers = SimpleNamespace(reschedule=lambda group: self.scheduled.append(group.group_id))
+        self.timers = SimpleNamespace(reschedule=lambda replica: self.rescheduled.append(replica.group_id))
         self.liveness = ReplicaLiveness(self, self.outbox, 0.0)  # type: ignore[arg-type]
-        for number in range(groups):
-            follow = (
-                FortifiedLeader(2, 2, 1) if number % 3 == 0 else FortifiedLeader(3, 3, 1) if number % 3 == 1 else None
+        for group_id in range(groups):
+            fortified_leader = (
+                FortifiedLeader(2, 2, 1)
+                if group_id % 3 == 0
+                else FortifiedLeader(3, 3, 1)
+                if group_id % 3 == 1
+                else None
             )
-            group = FakeGroup(number, FakeRaft(host=self, fortified_leader=follow))
-            self.replicas.by_group[number] = group
-            self.liveness.on_ready_handled(group)  # type: ignore[arg-type]
+            replica = FakeReplica(group_id, FakeRaft(store=self, fortified_leader=fortified_leader))
+            self.replicas.by_group[group_id] = replica
+            self.liveness.on_ready_handled(replica)  # type: ignore[arg-type]
 
-    def schedule(self, replica: FakeGroup) -> None:
-        self.touched.append(replica.group_id)
+    def schedule(self, replica: FakeReplica) -> None:
+        self.scheduled.append(replica.group_id)
 
-    def go(self, number: int) -> None:
-        """The group leaves this node."""
-        self.liveness.on_replica_removed(self.replicas.by_group.pop(number))  # type: ignore[arg-type]
+    def remove_replica(self, group_id: int) -> None:
+        """Remove the group's replica from this node."""
+        self.liveness.on_replica_removed(self.replicas.by_group.pop(group_id))  # type: ignore[arg-type]
 
     def step(self, now: float, *messages: Any) -> list[Any]:
-        """One step; what each group was told in it."""
+        """Run one step, and return the input that each notified group received in it."""
         self.now = now
-        self.told, self.touched = [], []
+        self.notified, self.scheduled = [], []
         self.liveness.handle_messages(2, list(messages))
         self.liveness.tick()
-        return [each.inputs[-1] for each in self.told]
+        return [each.inputs[-1] for each in self.notified]
 
-    def ask(self, now: float) -> SupportRequest:
+    def support_request(self, now: float) -> SupportRequest:
         return SupportRequest(1, now + 50.0, 0.7, now, 1, 0)
 
-    def grants(self) -> int:
+    def grant_count(self) -> int:
         return sum(body == encode(SupportGrant(1, self.now + 50.0, 1 << 32 | 2)) for _, body in self.outbox.sent)
 
 
 @pytest.fixture
-def node() -> Node:
-    """Node 2 was promised support until 0.8."""
-    made = Node()
-    made.step(0.1, made.ask(0.1))
+def node() -> FakeLivenessStore:
+    """Return a node that supports node 2 until 0.8."""
+    node = FakeLivenessStore()
+    node.step(0.1, node.support_request(0.1))
     for now in (0.3, 0.5, 0.7):
-        made.step(now)
-    return made
+        node.step(now)
+    return node
 
 
-def lapse(node: Node) -> list[Any]:
-    told = node.step(0.9)
+def withdraw_support(node: FakeLivenessStore) -> list[Any]:
+    inputs = node.step(0.9)
     assert 2 not in node.liveness.table.supporting
-    return told
+    return inputs
 
 
-def test_a_lapse_is_told_to_group_0_at_once_and_to_so_many_in_each_step(node: Node) -> None:
-    """And all hear how many will campaign: the third that follows a leader on the node whose promise has ended."""
-    told = lapse(node)
-    assert node.told[0] is node.replicas.by_group[0].raft
-    assert len(told) == NOTIFICATIONS_PER_STEP_MAX + 1 and set(told) == {SupportWithdrawn(2, GROUPS // 3)}, (
-        "as many will campaign"
+def test_withdrawal_notifies_pd_first_and_other_groups_in_batches(node: FakeLivenessStore) -> None:
+    """Each group also learns how many will campaign: the third of them whose leader is on the affected node."""
+    inputs = withdraw_support(node)
+    assert node.notified[0] is node.replicas.by_group[0].raft
+    assert len(inputs) == NOTIFICATIONS_PER_STEP_MAX + 1 and set(inputs) == {SupportWithdrawn(2, GROUPS // 3)}, (
+        "the notice counts the groups that will campaign"
     )
-    assert node.liveness.wake_at <= node.now, "the next step comes at once"
+    assert node.liveness.wake_at <= node.now, "the next step is due immediately"
     while node.liveness.wake_at <= node.now:
         assert 0 < len(node.step(node.now)) <= NOTIFICATIONS_PER_STEP_MAX
-    assert all(group.raft.inputs == [SupportWithdrawn(2, GROUPS // 3)] for group in node.replicas.by_group.values())
+    assert all(replica.raft.inputs == [SupportWithdrawn(2, GROUPS // 3)] for replica in node.replicas.by_group.values())
 
 
-def test_p2_no_new_stretch_begins_before_all_groups_have_heard_of_the_lapse(node: Node) -> None:
-    """A group that still follows in the old stretch would acknowledge in the new one."""
-    lapse(node)
+def test_p2_new_epoch_waits_until_all_groups_are_notified(node: FakeLivenessStore) -> None:
+    """A group that still fortifies a leader in the old support epoch would acknowledge it in the new one."""
+    withdraw_support(node)
     now = 0.91
     while node.liveness.wake_at <= node.now:
-        node.step(now, node.ask(now))
-        assert 2 not in node.liveness.table.supporting and not node.grants()
+        node.step(now, node.support_request(now))
+        assert 2 not in node.liveness.table.supporting and not node.grant_count()
         now += 0.001
-    assert all(group.raft.inputs for group in node.replicas.by_group.values())
-    node.step(now, node.ask(now))
-    assert node.liveness.table.supporting[2] == 1 << 32 | 2 and node.grants() == 1
+    assert all(replica.raft.inputs for replica in node.replicas.by_group.values())
+    node.step(now, node.support_request(now))
+    assert node.liveness.table.supporting[2] == 1 << 32 | 2 and node.grant_count() == 1
 
 
-def test_a_grant_is_told_in_steps_too(node: Node) -> None:
-    told = node.step(0.75, SupportGrant(1, 0.7, 2 << 32 | 1))
-    assert len(told) == NOTIFICATIONS_PER_STEP_MAX + 1 and all(type(each) is SupportGranted for each in told)
+def test_grant_notifies_groups_in_batches(node: FakeLivenessStore) -> None:
+    inputs = node.step(0.75, SupportGrant(1, 0.7, 2 << 32 | 1))
+    assert len(inputs) == NOTIFICATIONS_PER_STEP_MAX + 1 and all(type(each) is SupportGranted for each in inputs)
 
 
-def test_only_groups_that_have_something_to_do_for_it_cycle(node: Node) -> None:
-    """On a node so busy that grants come late, each is news to all groups: their cycles would keep it so busy."""
-    rafts = {number: node.replicas.by_group[number].raft for number in range(5)}
-    rafts[1].answer = lambda: setattr(rafts[1], "has_ready", lambda: True)
-    rafts[2].answer = lambda: setattr(rafts[2], "quiesced", True)
-    rafts[3].answer = lambda: setattr(rafts[3], "fortified_leader", None)
-    rafts[4].answer = lambda: setattr(rafts[4], "deadline", 0.8)
-    touched, scheduled = [], []
+def test_grant_schedules_only_groups_that_have_work(node: FakeLivenessStore) -> None:
+    """On an overloaded node, each late grant concerns all groups. Scheduling them all would prolong the overload."""
+    rafts = {group_id: node.replicas.by_group[group_id].raft for group_id in range(5)}
+    rafts[1].on_step = lambda: setattr(rafts[1], "has_ready", lambda: True)
+    rafts[2].on_step = lambda: setattr(rafts[2], "quiesced", True)
+    rafts[3].on_step = lambda: setattr(rafts[3], "fortified_leader", None)
+    rafts[4].on_step = lambda: setattr(rafts[4], "deadline", 0.8)
+    scheduled, rescheduled = [], []
     node.step(0.75, SupportGrant(1, 0.7, 2 << 32 | 1))
     while node.liveness.wake_at <= node.now:
-        touched, scheduled = touched + node.touched, scheduled + node.scheduled
+        scheduled, rescheduled = scheduled + node.scheduled, rescheduled + node.rescheduled
         node.step(node.now)
-    touched, scheduled = touched + node.touched, scheduled + node.scheduled
-    assert sorted(touched) == [1, 2, 3] and set(scheduled) == {4}
+    scheduled, rescheduled = scheduled + node.scheduled, rescheduled + node.rescheduled
+    assert sorted(scheduled) == [1, 2, 3] and set(rescheduled) == {4}
 
 
-def test_z6_only_sleeping_leaders_look_at_lost_support(node: Node) -> None:
-    for number in (0, 5):
-        node.replicas.by_group[number].raft.quiesced = True
-        node.replicas.by_group[number].raft.role = Role.LEADER
+def test_z6_only_quiesced_leaders_are_ticked_when_support_expires(node: FakeLivenessStore) -> None:
+    for group_id in (0, 5):
+        node.replicas.by_group[group_id].raft.quiesced = True
+        node.replicas.by_group[group_id].raft.role = Role.LEADER
     node.replicas.by_group[6].raft.quiesced = True
     node.step(0.75, SupportGrant(1, 0.7, 2 << 32 | 1))
     while node.liveness.wake_at <= node.now:
         node.step(node.now)
     node.ticked.clear()
     for now in (0.9, 1.1, 1.3, 1.5, 1.5, 1.5, 1.5):
-        told = node.step(now, node.ask(now))
-        assert told == []
-    assert node.ticked == [node.replicas.by_group[number].raft for number in (0, 5)]
+        inputs = node.step(now, node.support_request(now))
+        assert inputs == []
+    assert node.ticked == [node.replicas.by_group[group_id].raft for group_id in (0, 5)]
 
 
-def test_z3_doubtful_groups_are_woken(node: Node) -> None:
-    for number in (3, 4):
-        raft = node.replicas.by_group[number].raft
+def test_z3_quiescence_mismatch_unquiesces_the_group(node: FakeLivenessStore) -> None:
+    for group_id in (3, 4):
+        raft = node.replicas.by_group[group_id].raft
         raft.quiesced, raft.fortified_leader = True, FortifiedLeader(2, 2, 1)
-        node.liveness.on_ready_handled(node.replicas.by_group[number])  # type: ignore[arg-type]
-    node.step(0.75, node.ask(0.75))
+        node.liveness.on_ready_handled(node.replicas.by_group[group_id])  # type: ignore[arg-type]
+    node.step(0.75, node.support_request(0.75))
     assert node.step(0.76, QuiescedResponse(1, ((3, 1),))) == [Unquiesce()]
-    assert node.told == [node.replicas.by_group[4].raft]
+    assert node.notified == [node.replicas.by_group[4].raft]
 
 
-def test_how_many_are_awake_is_known_to_all() -> None:
-    node = Node(5)
+def test_support_table_counts_active_groups() -> None:
+    node = FakeLivenessStore(5)
     assert node.liveness.table.active_groups == 5
     node.replicas.by_group[3].raft.quiesced = True
     node.liveness.on_ready_handled(node.replicas.by_group[3])  # type: ignore[arg-type]
@@ -211,45 +215,45 @@ def test_how_many_are_awake_is_known_to_all() -> None:
     assert node.liveness.table.active_groups == 5
 
 
-def test_a_group_that_is_gone_is_not_told(node: Node) -> None:
-    node.go(0)
-    assert len(lapse(node)) == NOTIFICATIONS_PER_STEP_MAX
+def test_removed_group_is_not_notified(node: FakeLivenessStore) -> None:
+    node.remove_replica(0)
+    assert len(withdraw_support(node)) == NOTIFICATIONS_PER_STEP_MAX
 
 
-def test_nodes_are_asked_as_long_as_some_group_has_a_member_there() -> None:
-    node = Node(2)
+def test_support_is_requested_while_a_group_shares_the_node() -> None:
+    node = FakeLivenessStore(2)
     node.step(0.2)
     assert sorted(to for to, _ in node.outbox.sent) == [2, 3]
-    node.go(0)
+    node.remove_replica(0)
     node.replicas.by_group[1].raft.configuration = Configuration(2, 4, (Member(1, 1), Member(3, 3)))
     node.liveness.on_ready_handled(node.replicas.by_group[1])  # type: ignore[arg-type]
     node.outbox.sent.clear()
     node.step(0.4)
     assert [to for to, _ in node.outbox.sent] == [3]
-    node.go(1)
+    node.remove_replica(1)
     node.outbox.sent.clear()
     node.step(0.6)
     assert node.outbox.sent == []
 
 
-def test_groups_without_a_majority_are_named_with_the_nodes_that_they_miss() -> None:
-    node = Node(groups=3)
+def test_groups_without_quorum_are_reported_with_missing_nodes() -> None:
+    node = FakeLivenessStore(groups=3)
     alone = Configuration(1, 4, (Member(1, 1),), learners=(Member(4, 4),))
     node.replicas.by_group[2].raft.configuration = alone
     node.liveness.on_ready_handled(node.replicas.by_group[2])  # type: ignore[arg-type]
-    assert node.liveness.unavailable_groups() == ((0, 1), (2, 3)), "nobody has promised anything yet"
+    assert node.liveness.unavailable_groups() == ((0, 1), (2, 3)), "no node has granted support yet"
     node.liveness.table.record_grant(3, 1, 1.0)
     assert node.liveness.unavailable_groups() == ((), ())
     node.now = 1.0
     assert node.liveness.unavailable_groups() == ((0, 1), (2, 3))
 
 
-def test_z3_a_sleeping_leader_is_booked_again_only_if_it_is_another_by_now() -> None:
-    node = Node(2)
-    group, sleepers = node.replicas.by_group[1], node.liveness._support.quiesced
-    group.raft.quiesced, group.raft.fortified_leader = True, FortifiedLeader(2, 2, 1)
+def test_z3_quiesced_leader_entry_tracks_role_and_term() -> None:
+    node = FakeLivenessStore(2)
+    replica, quiesced = node.replicas.by_group[1], node.liveness._support.quiesced
+    replica.raft.quiesced, replica.raft.fortified_leader = True, FortifiedLeader(2, 2, 1)
     for role, term, led in ((Role.FOLLOWER, 1, ()), (Role.LEADER, 1, ((1, 1),)), (Role.LEADER, 2, ((1, 2),))):
-        group.raft.role, group.raft.term = role, term
+        replica.raft.role, replica.raft.term = role, term
         for _ in range(2):
-            node.liveness.on_ready_handled(group)  # type: ignore[arg-type]
-            assert sleepers.led_groups(2) == led
+            node.liveness.on_ready_handled(replica)  # type: ignore[arg-type]
+            assert quiesced.led_groups(2) == led

@@ -1,4 +1,4 @@
-"""The books of support on one node: which groups share which node, which of them sleep, and whom an event reaches."""
+"""A node's liveness indexes: which groups share each node, which are quiesced, and which ones an event reaches."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -31,23 +31,23 @@ from argosy.node.raft.messages import (
 )
 from argosy.node.replica.liveness import ReplicaLiveness
 from argosy.node.replica.replica import Replica
-from tests.node.raftstore.test_store import GROUP, LINK, TWO, Node
+from tests.node.raftstore.test_store import CONN_ID, GROUP, TWO_VOTERS, Node
 from tests.node.support.replica_harness import INITIAL_ENTRY_ID, FakeStore, ScriptedMachine
 
-HERE, LIFE = 11, 1
-STRETCH = LIFE << 32 | 1
+NODE_ID, INCARNATION = 11, 1
+SUPPORT_EPOCH = INCARNATION << 32 | 1
 
 
-class Listening(Raft):
-    """A core that notes what it was told, ticks apart."""
+class RecordingRaft(Raft):
+    """A Raft core that records all inputs except ticks."""
 
     def __init__(self, *args: Any) -> None:
-        self.heard: list[RaftInput] = []
+        self.inputs: list[RaftInput] = []
         super().__init__(*args)
 
     def step(self, event: RaftInput) -> None:
         if type(event) is not Tick:
-            self.heard.append(event)
+            self.inputs.append(event)
         super().step(event)
 
 
@@ -55,335 +55,337 @@ def members(nodes: Iterable[int]) -> tuple[Member, ...]:
     return tuple(Member(node - 10, node) for node in nodes)
 
 
-class House:
-    """Node 11 as its liveness sees it. Replica n of every group lives on node 10 + n."""
+class LivenessHarness:
+    """The store of node 11, as `ReplicaLiveness` sees it. Replica n of every group is on node 10 + n."""
 
-    def __init__(self, life: int = LIFE) -> None:
-        self.identity = NodeIdentity(b"c" * 16, HERE, life, "n11")
+    def __init__(self, incarnation: int = INCARNATION) -> None:
+        self.identity = NodeIdentity(b"c" * 16, NODE_ID, incarnation, "n11")
         self.settings = NodeSettings()
         self.now = 10.0
         self.by_group: dict[int, Replica] = {}
-        self.touched: list[int] = []
+        self.scheduled: list[int] = []
         self.sent: list[tuple[int, Any]] = []
         self.replicas = self
         self.liveness = ReplicaLiveness(self, self, self.now)  # type: ignore[arg-type]
 
     def schedule(self, replica: Replica) -> None:
-        self.touched.append(replica.group_id)
+        self.scheduled.append(replica.group_id)
         replica.raft.step(Tick(self.now))
 
     def send_support(self, node: int, body: bytes, now: float) -> None:
         assert now == self.now
         self.sent.append((node, decode(body)))
 
-    def add(self, number: int, voters: Iterable[int], learners: Iterable[int] = ()) -> Replica:
+    def add(self, group_id: int, voters: Iterable[int], learners: Iterable[int] = ()) -> Replica:
         configuration = Configuration(1, 9, members(voters), (), members(learners))
         settings = RaftSettings(support=True)
         hard, table = HardState(1, 0, 1), self.liveness.table
-        raft = Listening(
+        raft = RecordingRaft(
             1, configuration, hard, INITIAL_ENTRY_ID, (), INITIAL_ENTRY_ID.index, settings, lambda: 0.5, self.now, table
         )
-        keeper = FakeStore(self.settings)
-        group = self.by_group[number] = Replica(keeper, number, 1, raft, ScriptedMachine(keeper.calls))  # type: ignore[arg-type]
-        self.liveness.on_ready_handled(group)
-        return group
+        replica_store = FakeStore(self.settings)
+        replica = self.by_group[group_id] = Replica(
+            replica_store, group_id, 1, raft, ScriptedMachine(replica_store.calls)
+        )  # type: ignore[arg-type]
+        self.liveness.on_ready_handled(replica)
+        return replica
 
-    def led(self, number: int, *learners: int) -> Replica:
-        """A group that this node leads, as its only voter, in term 2."""
-        group = self.add(number, (HERE,), learners)
-        group.raft.step(Campaign())
-        assert group.raft.role is Role.LEADER
-        return group
+    def add_leader(self, group_id: int, *learners: int) -> Replica:
+        """Add a group that this node leads in term 2, as its only voter."""
+        replica = self.add(group_id, (NODE_ID,), learners)
+        replica.raft.step(Campaign())
+        assert replica.raft.role is Role.LEADER
+        return replica
 
-    def followed(self, number: int, *voters: int) -> Replica:
-        """A group whose leader, in term 1, is on the first of these nodes."""
-        group = self.add(number, (HERE, *voters))
-        group.raft.receive(voters[0] - 10, Append(1, INITIAL_ENTRY_ID, (), 1))
-        return group
+    def add_follower(self, group_id: int, *voters: int) -> Replica:
+        """Add a group whose leader in term 1 is on the first node of `voters`."""
+        replica = self.add(group_id, (NODE_ID, *voters))
+        replica.raft.receive(voters[0] - 10, Append(1, INITIAL_ENTRY_ID, (), 1))
+        return replica
 
-    def sleep(self, *groups: Replica, asleep: bool = True) -> None:
-        for group in groups:
-            group.raft.quiesced = asleep
-            self.liveness.on_ready_handled(group)
+    def set_quiesced(self, *replicas: Replica, quiesced: bool = True) -> None:
+        for replica in replicas:
+            replica.raft.quiesced = quiesced
+            self.liveness.on_ready_handled(replica)
 
-    def reconfigure(self, group: Replica, *configuration: Any) -> None:
-        group.raft.configuration = Configuration(*configuration)
-        self.liveness.on_ready_handled(group)
+    def reconfigure(self, replica: Replica, *configuration: Any) -> None:
+        replica.raft.configuration = Configuration(*configuration)
+        self.liveness.on_ready_handled(replica)
 
-    def pass_time(self, seconds: float) -> None:
-        """In steps that are no pause."""
+    def advance(self, seconds: float) -> None:
+        """Advance the clock in steps that are too short to count as a pause."""
         for _ in range(round(seconds * 10)):
             self.now = round(self.now + 0.1, 6)
             self.liveness.tick()
 
-    def take(self, node: int, *messages: Any) -> None:
+    def receive(self, node: int, *messages: Any) -> None:
         self.liveness.handle_messages(node, list(messages))
         self.liveness.tick()
 
-    def listen(self) -> None:
-        """Forget what was heard so far."""
-        self.touched.clear()
+    def clear_records(self) -> None:
+        """Clear the recorded inputs, messages and scheduled groups."""
+        self.scheduled.clear()
         self.sent.clear()
-        for group in self.by_group.values():
-            group.raft.heard.clear()  # type: ignore[attr-defined]
+        for replica in self.by_group.values():
+            replica.raft.inputs.clear()  # type: ignore[attr-defined]
 
     @property
-    def heard(self) -> dict[int, list[RaftInput]]:
-        """What each group has been told, those apart that were told nothing."""
-        rows = {number: group.raft.heard for number, group in self.by_group.items()}  # type: ignore[attr-defined]
-        return {number: heard for number, heard in rows.items() if heard}
+    def inputs(self) -> dict[int, list[RaftInput]]:
+        """The recorded inputs of each group that has any."""
+        rows = {group_id: replica.raft.inputs for group_id, replica in self.by_group.items()}  # type: ignore[attr-defined]
+        return {group_id: inputs for group_id, inputs in rows.items() if inputs}
 
     @property
-    def asked(self) -> set[int]:
+    def requested_nodes(self) -> set[int]:
         return {node for node, message in self.sent if type(message) is SupportRequest}
 
     @property
-    def books(self) -> dict[int, list[int]]:
-        nodes = sorted({node for place in self.liveness._groups_by_nodes for node in place})
+    def groups_by_node(self) -> dict[int, list[int]]:
+        nodes = sorted({node for node_set in self.liveness._groups_by_nodes for node in node_set})
         return {node: sorted(self.liveness._groups_on_node(node)) for node in nodes}
 
-    def ask(self, asleep: int = 0) -> SupportRequest:
-        """What another node says when it wants this one's support, and has heard it lately."""
-        return SupportRequest(1, 3.0, 0.7, self.now, self.identity.incarnation, asleep)
+    def support_request(self, quiesced_checksum: int = 0) -> SupportRequest:
+        """Return a support request from a node that has recently heard from this one."""
+        return SupportRequest(1, 3.0, 0.7, self.now, self.identity.incarnation, quiesced_checksum)
 
 
-# -- books -----------------------------------------------------------------------------------------------------------
+# -- the index of groups by node -------------------------------------------------------------------------------------
 
 
-def test_the_groups_of_a_node_are_those_whose_configuration_names_it():
-    house = House()
-    house.add(1, (11, 12, 13))
-    house.add(2, (11, 13), (14,))
-    assert house.books == {11: [1, 2], 12: [1], 13: [1, 2], 14: [2]}
-    assert all(group.indexed_configuration is group.raft.configuration for group in house.by_group.values())
+def test_index_lists_groups_under_each_member_node():
+    harness = LivenessHarness()
+    harness.add(1, (11, 12, 13))
+    harness.add(2, (11, 13), (14,))
+    assert harness.groups_by_node == {11: [1, 2], 12: [1], 13: [1, 2], 14: [2]}
+    assert all(replica.indexed_configuration is replica.raft.configuration for replica in harness.by_group.values())
 
 
-def test_the_books_follow_a_configuration_through_its_joint_half():
-    house = House()
-    house.add(1, (11, 13))
-    group = house.add(2, (11, 12))
-    house.reconfigure(group, 2, 9, members((11, 13)), members((11, 12)))
-    assert house.books == {11: [1, 2], 12: [2], 13: [1, 2]}
-    house.reconfigure(group, 3, 9, members((11, 13)))
-    assert house.books == {11: [1, 2], 13: [1, 2]}
-    house.reconfigure(group, 4, 9, members((13,)))
-    assert house.books == {11: [1], 13: [1, 2]}
-    assert group.indexed_configuration is group.raft.configuration
+def test_index_follows_joint_configuration_change():
+    harness = LivenessHarness()
+    harness.add(1, (11, 13))
+    replica = harness.add(2, (11, 12))
+    harness.reconfigure(replica, 2, 9, members((11, 13)), members((11, 12)))
+    assert harness.groups_by_node == {11: [1, 2], 12: [2], 13: [1, 2]}
+    harness.reconfigure(replica, 3, 9, members((11, 13)))
+    assert harness.groups_by_node == {11: [1, 2], 13: [1, 2]}
+    harness.reconfigure(replica, 4, 9, members((13,)))
+    assert harness.groups_by_node == {11: [1], 13: [1, 2]}
+    assert replica.indexed_configuration is replica.raft.configuration
 
 
-def test_a_replica_that_knows_no_members_yet_shares_no_node():
-    house = House()
-    group = house.add(1, (11, 12))
-    house.reconfigure(
-        group, EMPTY_CONFIGURATION.version, EMPTY_CONFIGURATION.next_replica_id, EMPTY_CONFIGURATION.voters
+def test_uninitialized_replica_is_indexed_under_no_node():
+    harness = LivenessHarness()
+    replica = harness.add(1, (11, 12))
+    harness.reconfigure(
+        replica, EMPTY_CONFIGURATION.version, EMPTY_CONFIGURATION.next_replica_id, EMPTY_CONFIGURATION.voters
     )
-    assert house.books == {}
-    assert group.indexed_configuration is group.raft.configuration
+    assert harness.groups_by_node == {}
+    assert replica.indexed_configuration is replica.raft.configuration
 
 
-def test_exactly_the_nodes_that_share_a_group_are_asked_for_support():
-    house = House()
-    assert house.liveness.wake_at == float("inf"), "with nobody"
-    house.add(1, (11, 12))
-    group = house.add(2, (11, 13), (14,))
-    assert house.liveness.wake_at == house.now
-    house.liveness.tick()
-    assert house.asked == {12, 13, 14}
-    house.reconfigure(group, 2, 9, members((11, 15)))
-    house.listen()
-    house.pass_time(0.3)
-    assert house.asked == {12, 15}
+def test_support_is_requested_only_from_nodes_sharing_a_group():
+    harness = LivenessHarness()
+    assert harness.liveness.wake_at == float("inf"), "nothing is due without peers"
+    harness.add(1, (11, 12))
+    replica = harness.add(2, (11, 13), (14,))
+    assert harness.liveness.wake_at == harness.now
+    harness.liveness.tick()
+    assert harness.requested_nodes == {12, 13, 14}
+    harness.reconfigure(replica, 2, 9, members((11, 15)))
+    harness.clear_records()
+    harness.advance(0.3)
+    assert harness.requested_nodes == {12, 15}
 
 
-def test_a_group_that_is_gone_is_forgotten_everywhere():
-    house = House()
-    house.add(1, (11, 12))
-    leader, follower = house.led(2, 13), house.followed(3, 14)
-    house.sleep(leader, follower)
-    for number in (2, 3):
-        house.liveness.on_replica_removed(house.by_group.pop(number))
-    assert house.books == {11: [1], 12: [1]}
-    assert len(house.liveness._support.quiesced) == 0
-    assert house.liveness._support.quiesced.led_groups(13) == ()
-    assert house.liveness._support.quiesced.follower_checksum(14) == 0
-    house.pass_time(0.1)
-    assert house.asked == {12}
+def test_removed_group_leaves_all_indexes():
+    harness = LivenessHarness()
+    harness.add(1, (11, 12))
+    leader, follower = harness.add_leader(2, 13), harness.add_follower(3, 14)
+    harness.set_quiesced(leader, follower)
+    for group_id in (2, 3):
+        harness.liveness.on_replica_removed(harness.by_group.pop(group_id))
+    assert harness.groups_by_node == {11: [1], 12: [1]}
+    assert len(harness.liveness._support.quiesced) == 0
+    assert harness.liveness._support.quiesced.led_groups(13) == ()
+    assert harness.liveness._support.quiesced.follower_checksum(14) == 0
+    harness.advance(0.1)
+    assert harness.requested_nodes == {12}
 
 
-def test_gone_is_said_in_peace_of_a_group_that_has_not_cycled_yet():
-    house, other = House(), House()
-    house.add(1, (11, 12))
-    group = other.add(9, (11, 12))
-    group.indexed_configuration = None
-    house.liveness.on_replica_removed(group)
-    assert house.books == {11: [1], 12: [1]}
+def test_removing_unindexed_replica_changes_nothing():
+    harness, other = LivenessHarness(), LivenessHarness()
+    harness.add(1, (11, 12))
+    replica = other.add(9, (11, 12))
+    replica.indexed_configuration = None
+    harness.liveness.on_replica_removed(replica)
+    assert harness.groups_by_node == {11: [1], 12: [1]}
 
 
-def test_a_right_side_takes_the_place_of_the_replica_that_waited_for_it():
+def test_split_replaces_index_entry_of_uninitialized_replica():
     node = Node(leases=True)
-    node.step(Frame(LINK, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),)))
-    replicas, placed = node.host.replicas, node.host.liveness._groups_by_nodes
-    assert 7 in placed[()], "it knows no members yet"
-    replicas.apply_split(replicas.by_group[GROUP], StartGroup(7, 0, encode_configuration(TWO), b"echo"))
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),)))
+    replicas, groups_by_nodes = node.store.replicas, node.store.liveness._groups_by_nodes
+    assert 7 in groups_by_nodes[()], "an uninitialized replica has no members"
+    replicas.apply_split(replicas.by_group[GROUP], StartGroup(7, 0, encode_configuration(TWO_VOTERS), b"echo"))
     node.step()
-    assert [nodes for nodes, groups in placed.items() if 7 in groups] == [(1, 2)]
+    assert [nodes for nodes, group_ids in groups_by_nodes.items() if 7 in group_ids] == [(1, 2)]
 
 
-# -- sleep -----------------------------------------------------------------------------------------------------------
+# -- quiescence ------------------------------------------------------------------------------------------------------
 
 
-def test_a_sleeping_leader_stands_in_the_books_of_each_node_that_follows_it():
-    house = House()
-    group = house.led(1, 12, 13)
-    sleepers = house.liveness._support.quiesced
-    house.sleep(group)
-    assert len(sleepers) == 1
-    assert [sleepers.led_groups(node) for node in (11, 12, 13)] == [(), ((1, 2),), ((1, 2),)]
-    house.pass_time(0.1)
-    assert {message.quiesced_checksum for _, message in house.sent} == {hash_group(1, 2)}, (
-        "which is what it says with each ask"
+def test_quiesced_leader_is_indexed_under_each_follower_node():
+    harness = LivenessHarness()
+    replica = harness.add_leader(1, 12, 13)
+    quiesced = harness.liveness._support.quiesced
+    harness.set_quiesced(replica)
+    assert len(quiesced) == 1
+    assert [quiesced.led_groups(node) for node in (11, 12, 13)] == [(), ((1, 2),), ((1, 2),)]
+    harness.advance(0.1)
+    assert {message.quiesced_checksum for _, message in harness.sent} == {hash_group(1, 2)}, (
+        "each support request carries the checksum"
     )
-    house.sleep(group, asleep=False)
-    assert not len(sleepers)
-    assert [sleepers.led_groups(node) for node in (12, 13)] == [(), ()]
+    harness.set_quiesced(replica, quiesced=False)
+    assert not len(quiesced)
+    assert [quiesced.led_groups(node) for node in (12, 13)] == [(), ()]
 
 
-def test_a_sleeping_follower_stands_in_the_books_of_its_leaders_node_alone():
-    house = House()
-    group = house.followed(1, 13, 12)
-    sleepers = house.liveness._support.quiesced
-    house.sleep(group)
-    assert [sleepers.follower_checksum(node) for node in (11, 12, 13)] == [0, 0, hash_group(1, 1)]
-    assert sleepers.led_groups(13) == ()
-    house.sleep(group, asleep=False)
-    assert sleepers.follower_checksum(13) == 0
+def test_quiesced_follower_is_indexed_only_under_leader_node():
+    harness = LivenessHarness()
+    replica = harness.add_follower(1, 13, 12)
+    quiesced = harness.liveness._support.quiesced
+    harness.set_quiesced(replica)
+    assert [quiesced.follower_checksum(node) for node in (11, 12, 13)] == [0, 0, hash_group(1, 1)]
+    assert quiesced.led_groups(13) == ()
+    harness.set_quiesced(replica, quiesced=False)
+    assert quiesced.follower_checksum(13) == 0
 
 
-def test_the_books_of_sleep_follow_members_and_terms():
-    house = House()
-    group = house.led(1, 12)
-    sleepers = house.liveness._support.quiesced
-    house.sleep(group)
-    group.raft.configuration = Configuration(2, 9, members((11,)), (), members((13,)))
-    group.raft.term = 5
-    house.sleep(group)
-    assert (sleepers.led_groups(12), sleepers.led_groups(13)) == ((), ((1, 5),))
+def test_quiesced_set_follows_membership_and_term_changes():
+    harness = LivenessHarness()
+    replica = harness.add_leader(1, 12)
+    quiesced = harness.liveness._support.quiesced
+    harness.set_quiesced(replica)
+    replica.raft.configuration = Configuration(2, 9, members((11,)), (), members((13,)))
+    replica.raft.term = 5
+    harness.set_quiesced(replica)
+    assert (quiesced.led_groups(12), quiesced.led_groups(13)) == ((), ((1, 5),))
 
 
 # -- events ----------------------------------------------------------------------------------------------------------
 
 
-def test_the_books_of_support_hear_of_a_group_that_falls_asleep_and_of_one_that_wakes():
+def test_store_updates_quiesced_set_on_quiesce_and_unquiesce():
     node = Node(leases=True)
-    host, group = node.host, node.host.replicas.by_group[GROUP]
-    asleep = host.liveness._support.quiesced.groups
-    group.raft.fortified_leader = FortifiedLeader(1, 1, 1)
-    for sleeps in (False, True, False, True):
-        group.raft.quiesced = sleeps
-        host.schedule(group)
+    store, replica = node.store, node.store.replicas.by_group[GROUP]
+    quiesced_groups = store.liveness._support.quiesced.groups
+    replica.raft.fortified_leader = FortifiedLeader(1, 1, 1)
+    for is_quiesced in (False, True, False, True):
+        replica.raft.quiesced = is_quiesced
+        store.schedule(replica)
         node.step()
-        assert (GROUP in asleep) is sleeps, "two nodes compare these (Z3)"
+        assert (GROUP in quiesced_groups) is is_quiesced, "nodes compare their quiesced sets (rule Z3)"
 
 
-def test_a_grant_reaches_exactly_the_groups_that_share_its_node():
-    house = House()
-    asleep = house.led(1, 12)
-    house.followed(2, 13, 12)
-    house.led(3, 13)
-    house.sleep(asleep)
-    house.liveness.tick()
-    house.listen()
-    house.take(12, SupportGrant(LIFE, house.now, STRETCH))
-    until = house.liveness.table.supported_by[12][1]
-    assert until > house.now
-    assert house.heard == {1: [SupportGranted(12, STRETCH)], 2: [SupportGranted(12, STRETCH)]}
-    assert house.touched == [1, 2]
+def test_grant_reaches_only_groups_sharing_the_node():
+    harness = LivenessHarness()
+    quiesced_leader = harness.add_leader(1, 12)
+    harness.add_follower(2, 13, 12)
+    harness.add_leader(3, 13)
+    harness.set_quiesced(quiesced_leader)
+    harness.liveness.tick()
+    harness.clear_records()
+    harness.receive(12, SupportGrant(INCARNATION, harness.now, SUPPORT_EPOCH))
+    until = harness.liveness.table.supported_by[12][1]
+    assert until > harness.now
+    assert harness.inputs == {1: [SupportGranted(12, SUPPORT_EPOCH)], 2: [SupportGranted(12, SUPPORT_EPOCH)]}
+    assert harness.scheduled == [1, 2]
 
 
-def test_the_end_of_a_promise_reaches_exactly_the_groups_that_share_its_node():
-    house = House()
-    asleep = house.followed(1, 12)
-    house.followed(2, 13, 12)
-    house.followed(3, 13)
-    house.liveness.tick()
-    house.take(12, house.ask())
-    assert SupportGrant(1, 3.0, STRETCH) in [message for _, message in house.sent]
-    house.sleep(asleep)
-    house.listen()
-    house.pass_time(0.6)
-    assert (house.heard, house.touched) == ({}, [])
-    house.pass_time(0.2)
-    assert house.heard == {1: [SupportWithdrawn(12, 1)], 2: [SupportWithdrawn(12, 1)]}, (
-        "one of them follows a leader there"
+def test_withdrawal_reaches_only_groups_sharing_the_node():
+    harness = LivenessHarness()
+    quiesced_follower = harness.add_follower(1, 12)
+    harness.add_follower(2, 13, 12)
+    harness.add_follower(3, 13)
+    harness.liveness.tick()
+    harness.receive(12, harness.support_request())
+    assert SupportGrant(1, 3.0, SUPPORT_EPOCH) in [message for _, message in harness.sent]
+    harness.set_quiesced(quiesced_follower)
+    harness.clear_records()
+    harness.advance(0.6)
+    assert (harness.inputs, harness.scheduled) == ({}, [])
+    harness.advance(0.2)
+    assert harness.inputs == {1: [SupportWithdrawn(12, 1)], 2: [SupportWithdrawn(12, 1)]}, (
+        "one of the groups has its leader on that node"
     )
-    assert house.touched == [1, 2]
+    assert harness.scheduled == [1, 2]
 
 
-def test_z6_the_end_of_a_grant_touches_only_leaders_that_sleep_and_share_its_node():
-    house = House()
-    sleeping, awake, elsewhere = house.led(1, 12), house.led(2, 12), house.led(3, 13)
-    follower = house.followed(4, 12)
-    house.liveness.tick()
-    house.take(12, SupportGrant(LIFE, house.now, STRETCH))
-    house.sleep(sleeping, elsewhere, follower)
-    house.listen()
-    house.pass_time(0.6)
-    assert not house.touched
-    house.pass_time(0.2)
-    assert house.touched == [1]
-    assert house.heard == {}, "the time is all that it needs to hear"
-    assert not awake.raft.quiesced
+def test_z6_expired_grant_schedules_only_affected_quiesced_leaders():
+    harness = LivenessHarness()
+    quiesced, active, elsewhere = harness.add_leader(1, 12), harness.add_leader(2, 12), harness.add_leader(3, 13)
+    follower = harness.add_follower(4, 12)
+    harness.liveness.tick()
+    harness.receive(12, SupportGrant(INCARNATION, harness.now, SUPPORT_EPOCH))
+    harness.set_quiesced(quiesced, elsewhere, follower)
+    harness.clear_records()
+    harness.advance(0.6)
+    assert not harness.scheduled
+    harness.advance(0.2)
+    assert harness.scheduled == [1]
+    assert harness.inputs == {}, "the leader needs only a tick"
+    assert not active.raft.quiesced
 
 
-def test_z3_a_sleeper_that_its_leaders_node_does_not_list_wakes_and_no_other():
-    house = House()
-    groups = [house.followed(number, 12) for number in (1, 2, 3)] + [house.followed(4, 13)]
-    house.sleep(groups[0], groups[1], groups[3])
-    house.liveness.tick()
-    house.listen()
-    house.take(12, house.ask(asleep=hash_group(1, 1)))
-    (question,) = [each.query_id for _, each in house.sent if type(each) is GetQuiesced]
-    house.take(12, QuiescedResponse(question, ((1, 1),)))
-    assert house.heard == {2: [Unquiesce()]}
-    assert house.touched == [2]
-    assert not groups[1].raft.quiesced
+def test_z3_only_follower_missing_from_leader_list_unquiesces():
+    harness = LivenessHarness()
+    replicas = [harness.add_follower(group_id, 12) for group_id in (1, 2, 3)] + [harness.add_follower(4, 13)]
+    harness.set_quiesced(replicas[0], replicas[1], replicas[3])
+    harness.liveness.tick()
+    harness.clear_records()
+    harness.receive(12, harness.support_request(quiesced_checksum=hash_group(1, 1)))
+    (query_id,) = [each.query_id for _, each in harness.sent if type(each) is GetQuiesced]
+    harness.receive(12, QuiescedResponse(query_id, ((1, 1),)))
+    assert harness.inputs == {2: [Unquiesce()]}
+    assert harness.scheduled == [2]
+    assert not replicas[1].raft.quiesced
 
 
-def test_another_node_is_told_which_of_its_groups_sleep_here():
-    house = House()
-    house.sleep(house.led(1, 12), house.led(2, 13), house.led(3, 12, 13))
-    house.take(12, GetQuiesced(8))
-    assert (12, QuiescedResponse(8, ((1, 2), (3, 2)))) in house.sent
+def test_get_quiesced_lists_groups_shared_with_the_sender():
+    harness = LivenessHarness()
+    harness.set_quiesced(harness.add_leader(1, 12), harness.add_leader(2, 13), harness.add_leader(3, 12, 13))
+    harness.receive(12, GetQuiesced(8))
+    assert (12, QuiescedResponse(8, ((1, 2), (3, 2)))) in harness.sent
 
 
-def test_an_event_for_a_replica_that_was_just_dropped_touches_nothing():
-    house = House()
-    house.sleep(house.followed(1, 12), house.led(2, 12))
-    house.liveness.tick()
-    house.take(12, house.ask(), SupportGrant(LIFE, house.now, STRETCH))
-    house.by_group.clear()
-    house.touched.clear()
-    house.pass_time(1.0)
-    question = [each.query_id for _, each in house.sent if type(each) is GetQuiesced][-1]
-    house.take(12, QuiescedResponse(question, ()))
-    assert not house.touched
+def test_event_for_dropped_replica_schedules_nothing():
+    harness = LivenessHarness()
+    harness.set_quiesced(harness.add_follower(1, 12), harness.add_leader(2, 12))
+    harness.liveness.tick()
+    harness.receive(12, harness.support_request(), SupportGrant(INCARNATION, harness.now, SUPPORT_EPOCH))
+    harness.by_group.clear()
+    harness.scheduled.clear()
+    harness.advance(1.0)
+    query_id = [each.query_id for _, each in harness.sent if type(each) is GetQuiesced][-1]
+    harness.receive(12, QuiescedResponse(query_id, ()))
+    assert not harness.scheduled
 
 
-def test_answers_leave_with_the_step_that_brought_the_question_though_no_tick_is_due():
-    house = House()
-    house.add(1, (11, 12))
-    house.liveness.tick()
-    house.listen()
-    assert house.liveness.wake_at > house.now
-    house.take(12, house.ask())
-    assert house.sent == [(12, SupportGrant(1, 3.0, STRETCH))], "and nothing is asked before its time"
+def test_grant_is_sent_in_same_step_without_due_tick():
+    harness = LivenessHarness()
+    harness.add(1, (11, 12))
+    harness.liveness.tick()
+    harness.clear_records()
+    assert harness.liveness.wake_at > harness.now
+    harness.receive(12, harness.support_request())
+    assert harness.sent == [(12, SupportGrant(1, 3.0, SUPPORT_EPOCH))], "no support request is sent before it is due"
 
 
-def test_p6_a_node_that_was_there_before_promises_nothing_for_the_length_of_a_promise():
-    house = House(life=2)
-    house.add(1, (11, 12))
-    house.take(12, house.ask())
-    assert not house.liveness.table.supporting
-    house.pass_time(0.8)
-    house.take(12, house.ask())
-    assert house.liveness.table.supporting == {12: 2 << 32 | 1}
+def test_p6_restarted_node_grants_no_support_during_grace_period():
+    harness = LivenessHarness(incarnation=2)
+    harness.add(1, (11, 12))
+    harness.receive(12, harness.support_request())
+    assert not harness.liveness.table.supporting
+    harness.advance(0.8)
+    harness.receive(12, harness.support_request())
+    assert harness.liveness.table.supporting == {12: 2 << 32 | 1}

@@ -1,4 +1,4 @@
-"""Requests that share an entry: which may, in which order they stand, and that each is answered for itself."""
+"""Proposal batching: which requests share a log entry, their order, their replies, and the batch window."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -16,178 +16,182 @@ from argosy.node.replica.proposal_batch import (
 from tests.node.support.replica_harness import GROUP, ReplicaHarness, put
 
 
-class Shared:
-    """The message of an entry whose application gives the replies of all, in a row."""
+class FakeBatch:
+    """A batched command whose apply result is the list of its requests' replies."""
 
-    returns = True
+    expects_followup = True
 
     def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Iterable[ApplyResult]:
-        for place, reply in enumerate(applied.reply):
-            yield ApplyResult(reply, wait=(applied.batch_waits or {}).get(place))
+        for position, reply in enumerate(applied.reply):
+            yield ApplyResult(reply, wait=(applied.batch_waits or {}).get(position))
 
 
-def join(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Any]:
-    return b",".join(proposal.header + request.body for proposal, request in rows), Shared()
+def combine(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Any]:
+    return b",".join(proposal.header + request.body for proposal, request in rows), FakeBatch()
 
 
-def join_otherwise(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Any]:
-    return join(rows)
+def other_combine(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Any]:
+    return combine(rows)
 
 
-def admitted(copy: int, joins: Any = join, body: bytes = b"x", span: int = 1) -> tuple[Proposal, Request]:
-    request = put(copy, body)
-    request.range_version = span
-    return Proposal(b"+", joins), request
+def admitted(
+    request_id: int, combiner: Any = combine, body: bytes = b"x", range_version: int = 1
+) -> tuple[Proposal, Request]:
+    request = put(request_id, body)
+    request.range_version = range_version
+    return Proposal(b"+", combiner), request
 
 
-def copies(rows: Sequence[tuple[Proposal, Request]]) -> list[list[int]]:
-    """The copies that each entry is for."""
+def entry_request_ids(rows: Sequence[tuple[Proposal, Request]]) -> list[list[int]]:
+    """Return the request ids of each entry that `build_entries` makes."""
     return [[each.request_id for each in request.batch or (request,)] for _, request in build_entries(rows)]
 
 
-def joining(*copies: int) -> ReplicaHarness:
-    """A leader of three that has proposed these in one entry, at index 3."""
-    stage = ReplicaHarness(3).serve()
-    stage.machine.split_results.update({copy: [Proposal(b"+", join)] for copy in copies})
-    stage.submit_and_run(*(put(copy) for copy in copies))
-    assert stage.raft.last_entry_id.index == 3
-    return stage
+def leader_with_batch(*request_ids: int) -> ReplicaHarness:
+    """Return the leader of three voters after it has proposed these requests in one entry, at index 3."""
+    harness = ReplicaHarness(3).serve()
+    harness.machine.outcomes.update({request_id: [Proposal(b"+", combine)] for request_id in request_ids})
+    harness.submit_and_run(*(put(request_id) for request_id in request_ids))
+    assert harness.raft.last_entry_id.index == 3
+    return harness
 
 
-# -- who shares ------------------------------------------------------------------------------------------------------
+# -- building entries ------------------------------------------------------------------------------------------------
 
 
-def test_neighbours_that_join_alike_share_an_entry_and_the_order_of_admission_stays():
-    rows = [admitted(1), admitted(2), admitted(3, None), admitted(4), admitted(5, join_otherwise), admitted(6)]
-    assert copies(rows) == [[1, 2], [3], [4], [5], [6]]
+def test_adjacent_compatible_requests_share_an_entry_in_order():
+    rows = [admitted(1), admitted(2), admitted(3, None), admitted(4), admitted(5, other_combine), admitted(6)]
+    assert entry_request_ids(rows) == [[1, 2], [3], [4], [5], [6]]
     assert [body for body, _ in build_entries(rows)] == [b"+x,+x", b"+x", b"+x", b"+x", b"+x"]
     assert build_entries([]) == []
 
 
-def test_m1_what_was_routed_by_different_span_versions_does_not_share():
-    rows = [admitted(1), admitted(2, span=2), admitted(3, span=2)]
-    assert copies(rows) == [[1], [2, 3]]
+def test_m1_different_range_versions_are_not_batched():
+    rows = [admitted(1), admitted(2, range_version=2), admitted(3, range_version=2)]
+    assert entry_request_ids(rows) == [[1], [2, 3]]
     assert [request.range_version for _, request in build_entries(rows)] == [1, 2]
 
 
-def test_an_entry_has_limits_of_requests_and_of_bytes():
-    assert [len(each) for each in copies([admitted(copy) for copy in range(BATCH_REQUESTS_MAX + 1)])] == [
+def test_batch_is_limited_by_request_count_and_bytes():
+    assert [
+        len(each) for each in entry_request_ids([admitted(request_id) for request_id in range(BATCH_REQUESTS_MAX + 1)])
+    ] == [
         BATCH_REQUESTS_MAX,
         1,
     ]
     half, larger = b"h" * (BATCH_BYTES_MAX // 2), b"l" * (BATCH_BYTES_MAX + 1)
     rows = [admitted(1, body=half), admitted(2, body=half), admitted(3), admitted(4, body=larger), admitted(5)]
-    assert copies(rows) == [[1, 2], [3], [4], [5]]
-    assert copies([admitted(copy, body=half) for copy in range(6)]) == [[0, 1], [2, 3], [4, 5]]
+    assert entry_request_ids(rows) == [[1, 2], [3], [4], [5]]
+    assert entry_request_ids([admitted(request_id, body=half) for request_id in range(6)]) == [[0, 1], [2, 3], [4, 5]]
 
 
-def test_a_request_with_an_entry_of_its_own_gets_all_that_applying_it_gave():
+def test_unbatched_request_gets_the_whole_apply_result():
     applied = ApplyResult("applied", wait=Wait("token"))
     (_, request), *_ = build_entries([admitted(1, None)])
     assert list(split_outcomes(request, applied)) == [(request, applied)]
 
 
-# -- in a group ------------------------------------------------------------------------------------------------------
+# -- batches in a replica --------------------------------------------------------------------------------------------
 
 
-def test_each_request_of_a_shared_entry_is_answered_for_itself():
-    stage = joining(1, 2, 3)
-    stage.machine.apply_results[b"+x,+x,+x"] = ApplyResult(
+def test_each_batched_request_gets_its_own_reply():
+    harness = leader_with_batch(1, 2, 3)
+    harness.machine.apply_results[b"+x,+x,+x"] = ApplyResult(
         ["one", "two", "three"], batch_waits={1: Wait("token")}, wake_tokens=("other",)
     )
-    stage.replica.park(put(4), Wait("other"), "four")
-    stage.acknowledge(3)
-    stage.sync()
-    assert list(stage.replies.items()) == [(1, "one"), (3, "three"), (4, "four")]
-    assert stage.request_queues == {2: "parked"}
-    stage.replica.unpark("token")
-    assert stage.replies[2] == "two"
-    assert [body for _, body, _ in stage.calls_of("apply")] == [b"+x,+x,+x"], "applied once"
+    harness.replica.park(put(4), Wait("other"), "four")
+    harness.acknowledge(3)
+    harness.sync()
+    assert list(harness.replies.items()) == [(1, "one"), (3, "three"), (4, "four")]
+    assert harness.request_queues == {2: "parked"}
+    harness.replica.unpark("token")
+    assert harness.replies[2] == "two"
+    assert [body for _, body, _ in harness.calls_of("apply")] == [b"+x,+x,+x"], "applied once"
 
 
-def test_the_entry_behind_a_shared_one_keeps_its_index_and_its_request():
-    stage = joining(1, 2)
-    stage.machine.apply_results[b"+x,+x"] = ApplyResult(["one", "two"])
-    stage.submit_and_run(put(3, b"y"))
-    stage.acknowledge(4)
-    stage.sync()
-    assert stage.replies == {1: "one", 2: "two", 3: b"+y"}
+def test_entry_after_a_batch_answers_its_own_request():
+    harness = leader_with_batch(1, 2)
+    harness.machine.apply_results[b"+x,+x"] = ApplyResult(["one", "two"])
+    harness.submit_and_run(put(3, b"y"))
+    harness.acknowledge(4)
+    harness.sync()
+    assert harness.replies == {1: "one", 2: "two", 3: b"+y"}
 
 
-def test_f3_requests_of_a_shared_entry_are_not_answered_when_leadership_is_lost():
-    stage = joining(1, 2)
-    stage.lose_leadership()
-    assert (stage.request_queues, stage.replies) == ({}, {})
+def test_f3_proposed_batch_is_unanswered_after_leadership_loss():
+    harness = leader_with_batch(1, 2)
+    harness.lose_leadership()
+    assert (harness.request_queues, harness.replies) == ({}, {})
 
 
-def test_f3_requests_that_would_have_shared_an_entry_are_told_who_leads():
-    stage = ReplicaHarness(3).serve()
-    stage.machine.split_results.update({copy: [Proposal(b"+", join)] for copy in (1, 2)})
-    stage.submit(put(1), put(2))
-    stage.lose_leadership()
-    assert stage.replies == dict.fromkeys((1, 2), NotLeader(GROUP, 13, "n13"))
+def test_f3_unproposed_batch_is_redirected_after_leadership_loss():
+    harness = ReplicaHarness(3).serve()
+    harness.machine.outcomes.update({request_id: [Proposal(b"+", combine)] for request_id in (1, 2)})
+    harness.submit(put(1), put(2))
+    harness.lose_leadership()
+    assert harness.replies == dict.fromkeys((1, 2), NotLeader(GROUP, 13, "n13"))
 
 
-# -- company ---------------------------------------------------------------------------------------------------------
+# -- the batch window ------------------------------------------------------------------------------------------------
 
 
-def shared(count: int, returns: bool = True) -> Request:
+def batched_request(count: int, expects_followup: bool = True) -> Request:
     request = put(1)
-    request.message = Shared()
-    request.message.expects_followup = returns
-    request.batch = [put(copy) for copy in range(count)]
+    request.message = FakeBatch()
+    request.message.expects_followup = expects_followup
+    request.batch = [put(request_id) for request_id in range(count)]
     return request
 
 
-def test_commands_wait_until_the_senders_of_those_before_have_come_again():
-    company = BatchWindow(1.0)
-    assert company.should_wait(5, True, 1.004, 1)
-    company.on_replied(shared(3), 1.004, 2)
-    assert company.should_wait(5, False, 1.004, 2), "the replies have not left yet"
-    assert company.deadline == 1.004, "the next step comes at once"
-    assert company.should_wait(5, False, 1.005, 3)
-    assert company.should_wait(7, False, 1.005, 4)
-    assert not company.should_wait(8, False, 1.005, 5)
+def test_window_waits_for_followups_of_previous_batch():
+    window = BatchWindow(1.0)
+    assert window.should_wait(5, True, 1.004, 1)
+    window.on_replied(batched_request(3), 1.004, 2)
+    assert window.should_wait(5, False, 1.004, 2), "the replies have not been sent yet"
+    assert window.deadline == 1.004, "the next step is due immediately"
+    assert window.should_wait(5, False, 1.005, 3)
+    assert window.should_wait(7, False, 1.005, 4)
+    assert not window.should_wait(8, False, 1.005, 5)
 
 
-def test_the_wait_for_company_takes_a_share_of_what_those_before_took_from_when_they_were_told():
-    company = BatchWindow(1.0)
-    company.on_replied(shared(2), 1.004, 2)
-    company.on_replied(put(2), 1.004, 2)  # what shares nothing is not expected again
-    company.on_replied(shared(5, returns=False), 1.004, 2)
-    assert company.should_wait(0, False, 1.005, 3)
-    assert company.deadline == 1.005 + BATCH_WAIT_FRACTION * (1.004 - 1.0)
-    assert company.should_wait(1, False, 1.0069, 4)
-    assert not company.should_wait(1, False, 1.0071, 5)
+def test_window_lasts_a_fraction_of_previous_batch_latency():
+    window = BatchWindow(1.0)
+    window.on_replied(batched_request(2), 1.004, 2)
+    window.on_replied(put(2), 1.004, 2)  # An unbatched request expects no follow-up.
+    window.on_replied(batched_request(5, expects_followup=False), 1.004, 2)
+    assert window.should_wait(0, False, 1.005, 3)
+    assert window.deadline == 1.005 + BATCH_WAIT_FRACTION * (1.004 - 1.0)
+    assert window.should_wait(1, False, 1.0069, 4)
+    assert not window.should_wait(1, False, 1.0071, 5)
 
 
-def test_nobody_waits_for_long_nor_for_those_who_were_answered_long_ago():
-    company = BatchWindow(1.0)
-    assert not company.should_wait(1, True, 1.0 + BATCH_WAIT_SECONDS, 1)
-    company.on_replied(shared(9), 2.0, 2)
-    assert company.should_wait(1, False, 2.0, 3)
-    assert company.deadline == 2.0 + BATCH_WAIT_SECONDS
-    company = BatchWindow(1.0)
-    company.on_replied(shared(9), 1.004, 2)
-    assert not company.should_wait(1, False, 1.005 + BATCH_WAIT_SECONDS, 3)
+def test_window_is_capped_and_ignores_old_replies():
+    window = BatchWindow(1.0)
+    assert not window.should_wait(1, True, 1.0 + BATCH_WAIT_SECONDS, 1)
+    window.on_replied(batched_request(9), 2.0, 2)
+    assert window.should_wait(1, False, 2.0, 3)
+    assert window.deadline == 2.0 + BATCH_WAIT_SECONDS
+    window = BatchWindow(1.0)
+    window.on_replied(batched_request(9), 1.004, 2)
+    assert not window.should_wait(1, False, 1.005 + BATCH_WAIT_SECONDS, 3)
 
 
-def test_who_is_alone_waits_for_nobody():
-    company = BatchWindow(1.0)
-    company.on_replied(shared(1), 1.004, 2)
-    assert company.should_wait(0, False, 1.005, 3), "it is the one that is waited for"
-    assert not company.should_wait(1, False, 1.005, 3)
-    assert not company.should_wait(0, False, 1.005, 3, incoming=1), "it is not even held"
+def test_single_client_is_not_delayed():
+    window = BatchWindow(1.0)
+    window.on_replied(batched_request(1), 1.004, 2)
+    assert window.should_wait(0, False, 1.005, 3), "the window waits for this client's follow-up"
+    assert not window.should_wait(1, False, 1.005, 3)
+    assert not window.should_wait(0, False, 1.005, 3, incoming=1), "the follow-up is not even queued"
 
 
-def test_a_group_expects_those_again_whom_it_has_answered():
-    stage = joining(1, 2)
-    stage.machine.apply_results[b"+x,+x"] = ApplyResult(["one", "two"])
-    stage.sync()
-    stage.store.now += 0.001
-    stage.acknowledge(3)
-    assert set(stage.replies) == {1, 2}
-    company = stage.replica.batch_window
-    assert company is not None
-    assert company.should_wait(1, bool(stage.replica.pending().proposed), stage.store.now, stage.store.steps + 1)
-    assert not company.should_wait(3, False, stage.store.now, stage.store.steps + 1)
+def test_replica_expects_followups_after_answering_a_batch():
+    harness = leader_with_batch(1, 2)
+    harness.machine.apply_results[b"+x,+x"] = ApplyResult(["one", "two"])
+    harness.sync()
+    harness.store.now += 0.001
+    harness.acknowledge(3)
+    assert set(harness.replies) == {1, 2}
+    window = harness.replica.batch_window
+    assert window is not None
+    assert window.should_wait(1, bool(harness.replica.pending().proposed), harness.store.now, harness.store.steps + 1)
+    assert not window.should_wait(3, False, harness.store.now, harness.store.steps + 1)

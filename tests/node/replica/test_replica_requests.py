@@ -1,6 +1,7 @@
-"""What becomes of a request on its replica: L1, commands, and the end of leadership (F3).
+"""Requests on a replica: before the leader serves (rule L1), commands, and the loss of leadership (rule F3).
 
-Reads, and who waits for a token: tests/node/replica/test_parked_requests.py. Orders and applying: tests/node/replica/test_handle_ready.py.
+Reads and wait tokens are tested in tests/node/replica/test_parked_requests.py, and admin requests and applying in
+tests/node/replica/test_handle_ready.py.
 """
 
 import pytest
@@ -28,293 +29,293 @@ from argosy.node.raft.messages import (
 from argosy.node.replica.replica import LEADER_KNOWN_TOKEN, LEADER_READY_TOKEN, PendingRequests, Replica
 from tests.node.support.replica_harness import GROUP, INITIAL_ENTRY_ID, SUPPORT_EPOCH, ReplicaHarness, get, put
 
-ELSEWHERE = NotLeader(GROUP, 13, "n13")  # replica 3 leads
-NOBODY_KNOWN = NotLeader(GROUP, 0, "")
+REDIRECT = NotLeader(GROUP, 13, "n13")  # Replica 3 is the leader.
+NO_LEADER = NotLeader(GROUP, 0, "")
 
 
-# -- before leadership serves, and without leadership ----------------------------------------------------------------
+# -- followers, and leaders that do not serve yet --------------------------------------------------------------------
 
 
-def test_l1_requests_that_come_before_a_leader_serves_are_parked_and_begin_when_it_does():
-    stage = ReplicaHarness().elect()
-    stage.submit_and_run(put(1), get(2))
-    assert stage.request_queues == {1: "parked", 2: "parked"}
-    assert list(stage.replica.pending().parked) == [LEADER_READY_TOKEN]
-    assert not stage.calls_of("admit", "read", "lead")
-    stage.sync()
-    assert stage.calls_of("lead", "admit", "read") == [("lead", 2), ("admit", 1), ("read", 2)]
-    assert (stage.request_queues, stage.replies) == ({1: "waiting"}, {2: "read"})
+def test_l1_requests_are_parked_until_leader_serves():
+    harness = ReplicaHarness().elect()
+    harness.submit_and_run(put(1), get(2))
+    assert harness.request_queues == {1: "parked", 2: "parked"}
+    assert list(harness.replica.pending().parked) == [LEADER_READY_TOKEN]
+    assert not harness.calls_of("admit", "read", "become_leader")
+    harness.sync()
+    assert harness.calls_of("become_leader", "admit", "read") == [("become_leader", 2), ("admit", 1), ("read", 2)]
+    assert (harness.request_queues, harness.replies) == ({1: "proposed"}, {2: "read"})
 
 
-def test_l1_a_leader_serves_only_when_an_entry_of_its_own_term_is_applied():
-    stage = ReplicaHarness(apply_later_bytes=0).elect()
-    stage.sync()
-    assert stage.raft.commit == 2, "committed, and not yet applied"
-    stage.submit_and_run(put(1))
-    assert (stage.request_queues, stage.replica.leader_term) == ({1: "parked"}, 0)
-    stage.store.schedule(stage.replica)
-    stage.replica.apply_committed()
-    stage.run_until_idle()
-    assert (stage.request_queues, stage.replica.leader_term) == ({1: "waiting"}, 2)
+def test_l1_leader_serves_after_applying_entry_of_its_term():
+    harness = ReplicaHarness(apply_later_bytes=0).elect()
+    harness.sync()
+    assert harness.raft.commit == 2, "committed, and not yet applied"
+    harness.submit_and_run(put(1))
+    assert (harness.request_queues, harness.replica.leader_term) == ({1: "parked"}, 0)
+    harness.store.schedule(harness.replica)
+    harness.replica.apply_committed()
+    harness.run_until_idle()
+    assert (harness.request_queues, harness.replica.leader_term) == ({1: "proposed"}, 2)
 
 
-def test_l1_requests_that_waited_for_a_leader_which_never_served_are_told_who_leads():
-    stage = ReplicaHarness(3).elect()
-    stage.submit_and_run(put(1), get(2))
-    stage.lose_leadership()
-    assert stage.replies == {1: ELSEWHERE, 2: ELSEWHERE}
-    assert not stage.request_queues
-    assert not stage.calls_of("lead", "follow")
+def test_l1_parked_requests_are_redirected_if_leader_never_serves():
+    harness = ReplicaHarness(3).elect()
+    harness.submit_and_run(put(1), get(2))
+    harness.lose_leadership()
+    assert harness.replies == {1: REDIRECT, 2: REDIRECT}
+    assert not harness.request_queues
+    assert not harness.calls_of("become_leader", "step_down")
 
 
-def test_l1_requests_that_waited_for_a_leader_which_never_served_do_not_wait_for_the_next_one():
-    stage = ReplicaHarness(3).elect()
-    stage.submit_and_run(put(1))
-    stage.store.now = 0.1
-    stage.receive(3, AppendReply(3, 0, 0))  # of a newer term: somebody stands there
-    assert stage.raft.leader == 0
-    assert stage.replies == {1: NOBODY_KNOWN}
+def test_l1_parked_requests_do_not_wait_for_next_leader():
+    harness = ReplicaHarness(3).elect()
+    harness.submit_and_run(put(1))
+    harness.store.now = 0.1
+    harness.receive(3, AppendReply(3, 0, 0))  # A later term shows that another replica is campaigning.
+    assert harness.raft.leader == 0
+    assert harness.replies == {1: NO_LEADER}
 
 
-def test_who_does_not_lead_names_whom_it_follows_and_does_not_disturb_it():
-    stage = ReplicaHarness(3)
-    stage.lose_leadership()
-    stage.calls.clear()
-    stage.submit_and_run(put(1), get(2))
-    assert stage.replies == {1: ELSEWHERE, 2: ELSEWHERE}
-    assert not stage.sent_messages
+def test_follower_redirects_without_contacting_leader():
+    harness = ReplicaHarness(3)
+    harness.lose_leadership()
+    harness.calls.clear()
+    harness.submit_and_run(put(1), get(2))
+    assert harness.replies == {1: REDIRECT, 2: REDIRECT}
+    assert not harness.sent_messages
 
 
-def test_who_asks_while_nobody_leads_has_the_replica_stand_sooner_and_is_told_of_the_next_leader():
-    stage = ReplicaHarness(3)
-    before = stage.raft.deadline
-    stage.submit_and_run(get(1), get(2))
-    assert stage.request_queues == {1: "parked", 2: "parked"}
-    assert stage.raft.deadline < before
-    stage.lose_leadership()
-    assert stage.replies == {1: ELSEWHERE, 2: ELSEWHERE}
+def test_leaderless_query_hastens_election_and_waits_for_leader():
+    harness = ReplicaHarness(3)
+    before = harness.raft.deadline
+    harness.submit_and_run(get(1), get(2))
+    assert harness.request_queues == {1: "parked", 2: "parked"}
+    assert harness.raft.deadline < before
+    harness.lose_leadership()
+    assert harness.replies == {1: REDIRECT, 2: REDIRECT}
 
 
-def test_who_writes_while_nobody_leads_hears_at_once_that_nothing_comes_of_it():
-    """It may be its sender's last try: without an answer he would not know whether the write still happens."""
-    stage = ReplicaHarness(3)
-    before = stage.raft.deadline
-    stage.submit_and_run(put(1))
-    assert stage.replies == {1: NOBODY_KNOWN}
-    assert stage.raft.deadline < before
+def test_leaderless_command_is_rejected_immediately():
+    """This may be the client's last attempt. Without a reply, it could not know whether the write will be applied."""
+    harness = ReplicaHarness(3)
+    before = harness.raft.deadline
+    harness.submit_and_run(put(1))
+    assert harness.replies == {1: NO_LEADER}
+    assert harness.raft.deadline < before
 
 
-def test_who_asks_while_nobody_leads_is_seen_to_anew_where_the_replica_itself_comes_to_serve():
-    stage = ReplicaHarness()
-    stage.submit_and_run(get(1))
-    stage.elect().sync()
-    assert stage.calls_of("hand over", "read")[-2:] == [("hand over", 1), ("read", 1)], "it may want a tick by now"
-    assert stage.replies == {1: "read"}
+def test_leaderless_query_is_redispatched_when_replica_becomes_leader():
+    harness = ReplicaHarness()
+    harness.submit_and_run(get(1))
+    harness.elect().sync()
+    assert harness.calls_of("dispatch", "read")[-2:] == [("dispatch", 1), ("read", 1)], "the query may need a timestamp"
+    assert harness.replies == {1: "read"}
 
 
-def test_who_asks_while_nobody_leads_is_told_so_after_a_while():
-    stage = ReplicaHarness(3)
-    stage.submit_and_run(get(1))
-    assert stage.calls_of("alarm") == [("alarm", LEADER_KNOWN_TOKEN, LEADER_WAIT_SECONDS)]
-    stage.store.now = LEADER_WAIT_SECONDS
-    stage.replica.on_timeout(LEADER_KNOWN_TOKEN)
-    assert stage.replies == {1: NOBODY_KNOWN}
+def test_leaderless_query_is_rejected_after_timeout():
+    harness = ReplicaHarness(3)
+    harness.submit_and_run(get(1))
+    assert harness.calls_of("add_timeout") == [("add_timeout", LEADER_KNOWN_TOKEN, LEADER_WAIT_SECONDS)]
+    harness.store.now = LEADER_WAIT_SECONDS
+    harness.replica.on_timeout(LEADER_KNOWN_TOKEN)
+    assert harness.replies == {1: NO_LEADER}
 
 
-def test_z4_a_request_wakes_a_sleeping_replica():
-    stage = ReplicaHarness(3, support=True)
-    stage.raft.support.supporting[13] = SUPPORT_EPOCH
-    stage.lose_leadership()
-    stage.receive(3, Quiesce(3, 1))
-    assert stage.raft.quiesced
-    stage.submit_and_run(get(1))
-    assert stage.replies == {1: ELSEWHERE}
-    assert not stage.raft.quiesced
-    assert stage.sent_messages[-1] == (3, ProbeLeader(3))
+def test_z4_request_unquiesces_the_replica():
+    harness = ReplicaHarness(3, support=True)
+    harness.raft.support.supporting[13] = SUPPORT_EPOCH
+    harness.lose_leadership()
+    harness.receive(3, Quiesce(3, 1))
+    assert harness.raft.quiesced
+    harness.submit_and_run(get(1))
+    assert harness.replies == {1: REDIRECT}
+    assert not harness.raft.quiesced
+    assert harness.sent_messages[-1] == (3, ProbeLeader(3))
 
 
-@pytest.mark.parametrize("held", [set(), {"something"}])
-def test_in_its_sleep_a_replica_keeps_only_what_holds_something(held):
-    stage = ReplicaHarness(3, support=True)
-    stage.raft.support.supporting[13] = SUPPORT_EPOCH
-    stage.lose_leadership()
-    stage.replica.pending().running_tokens |= held
-    stage.receive(3, Quiesce(3, 1))
-    assert stage.raft.quiesced
-    assert (stage.replica._pending is None) == (not held)
-    assert stage.replica.pending().running_tokens == held
+@pytest.mark.parametrize("tokens", [set(), {"something"}])
+def test_quiesced_replica_frees_its_queues_only_if_empty(tokens):
+    harness = ReplicaHarness(3, support=True)
+    harness.raft.support.supporting[13] = SUPPORT_EPOCH
+    harness.lose_leadership()
+    harness.replica.pending().running_tokens |= tokens
+    harness.receive(3, Quiesce(3, 1))
+    assert harness.raft.quiesced
+    assert (harness.replica._pending is None) == (not tokens)
+    assert harness.replica.pending().running_tokens == tokens
 
 
 @pytest.mark.parametrize("name", PendingRequests.__slots__)
-def test_a_desk_is_empty_when_all_of_it_is(name):
-    desk = PendingRequests()
-    assert desk.is_empty()
-    setattr(desk, name, ["something"])
-    assert not desk.is_empty()
+def test_pending_requests_is_empty_checks_every_queue(name):
+    pending = PendingRequests()
+    assert pending.is_empty()
+    setattr(pending, name, ["something"])
+    assert not pending.is_empty()
 
 
-def test_a_leader_that_no_configuration_names_is_found_by_the_node_that_it_spoke_from():
-    stage = ReplicaHarness(3)
-    stage.replica.pending().node_by_replica[5] = 25
-    stage.receive(5, Append(3, INITIAL_ENTRY_ID, (), 1))
-    stage.submit_and_run(put(1))
-    assert stage.replies == {1: NotLeader(GROUP, 25, "n25")}
-    assert [stage.replica.node_of(each) for each in (1, 2, 5, 6)] == [11, 12, 25, 0]
+def test_leader_missing_from_configuration_is_located_by_sender_node():
+    harness = ReplicaHarness(3)
+    harness.replica.pending().node_by_replica[5] = 25
+    harness.receive(5, Append(3, INITIAL_ENTRY_ID, (), 1))
+    harness.submit_and_run(put(1))
+    assert harness.replies == {1: NotLeader(GROUP, 25, "n25")}
+    assert [harness.replica.node_of(each) for each in (1, 2, 5, 6)] == [11, 12, 25, 0]
 
 
-def test_a_replica_that_waits_for_its_first_snapshot_answers_that_it_does_not_lead():
-    stage = ReplicaHarness()
+def test_uninitialized_replica_replies_not_leader():
+    harness = ReplicaHarness()
     raft = Raft(4, EMPTY_CONFIGURATION, HardState(0, 0, 0), EntryId(0, 0), (), 0, RaftSettings(), lambda: 0.5, 0.0)
-    group = Replica(stage.store, GROUP, 4, raft, None)  # type: ignore[arg-type]
-    group.handle_request(put(1))
-    assert stage.replies == {1: NOBODY_KNOWN}
+    replica = Replica(harness.store, GROUP, 4, raft, None)  # type: ignore[arg-type]
+    replica.handle_request(put(1))
+    assert harness.replies == {1: NO_LEADER}
 
 
 # -- commands --------------------------------------------------------------------------------------------------------
 
 
-def test_a_command_is_proposed_behind_its_stamp_and_answered_when_its_entry_is_applied():
-    stage = ReplicaHarness().serve()
-    stage.submit(put(1, b"a"), put(2, b"b"))
-    assert stage.request_queues == {1: "proposals", 2: "proposals"}
-    stage.run_until_idle()
-    assert {index: each.request_id for index, each in stage.replica.pending().proposed.items()} == {3: 1, 4: 2}
-    stage.sync()
-    assert stage.calls_of("apply") == [("apply", b"+a", 1), ("apply", b"+b", 2)], (
-        "the machine is handed its own requests"
+def test_command_is_proposed_with_header_and_answered_on_apply():
+    harness = ReplicaHarness().serve()
+    harness.submit(put(1, b"a"), put(2, b"b"))
+    assert harness.request_queues == {1: "unproposed", 2: "unproposed"}
+    harness.run_until_idle()
+    assert {index: each.request_id for index, each in harness.replica.pending().proposed.items()} == {3: 1, 4: 2}
+    harness.sync()
+    assert harness.calls_of("apply") == [("apply", b"+a", 1), ("apply", b"+b", 2)], (
+        "the leader's state machine receives the requests with their entries"
     )
-    assert (stage.request_queues, stage.replies) == ({}, {1: b"+a", 2: b"+b"})
+    assert (harness.request_queues, harness.replies) == ({}, {1: b"+a", 2: b"+b"})
 
 
-def test_a_command_that_the_machine_answers_is_never_proposed():
-    stage = ReplicaHarness().serve()
-    stage.machine.split_results[1] = [Answer("no")]
-    stage.submit_and_run(put(1))
-    assert stage.replies == {1: "no"}
-    assert stage.raft.last_entry_id.index == 2
+def test_command_answered_at_admission_is_not_proposed():
+    harness = ReplicaHarness().serve()
+    harness.machine.outcomes[1] = [Answer("no")]
+    harness.submit_and_run(put(1))
+    assert harness.replies == {1: "no"}
+    assert harness.raft.last_entry_id.index == 2
 
 
-def test_a_full_state_takes_no_command_but_still_answers_reads():
-    stage = ReplicaHarness().serve()
-    stage.store.state.load_factor = 1.0
-    stage.submit_and_run(put(1), get(2))
-    assert stage.replies == {1: OVERLOADED, 2: "read"}
-    assert not stage.calls_of("admit")
-    stage.store.state.load_factor = 0.99
-    stage.submit_and_run(put(3))
-    assert stage.request_queues == {3: "waiting"}
+def test_full_memtable_rejects_commands_but_serves_reads():
+    harness = ReplicaHarness().serve()
+    harness.store.state.load_factor = 1.0
+    harness.submit_and_run(put(1), get(2))
+    assert harness.replies == {1: OVERLOADED, 2: "read"}
+    assert not harness.calls_of("admit")
+    harness.store.state.load_factor = 0.99
+    harness.submit_and_run(put(3))
+    assert harness.request_queues == {3: "proposed"}
 
 
-def test_a_command_that_no_frame_would_hold_is_not_taken():
-    stage = ReplicaHarness().serve()
-    stage.submit_and_run(put(1, bytes(ENTRY_BYTES_MAX + 1)), put(2, bytes(ENTRY_BYTES_MAX)))
-    assert (stage.replies, stage.request_queues) == ({1: Busy()}, {2: "waiting"})
+def test_oversized_command_is_rejected():
+    harness = ReplicaHarness().serve()
+    harness.submit_and_run(put(1, bytes(ENTRY_BYTES_MAX + 1)), put(2, bytes(ENTRY_BYTES_MAX)))
+    assert (harness.replies, harness.request_queues) == ({1: Busy()}, {2: "proposed"})
 
 
-def test_a_leader_that_hands_its_place_over_takes_no_command():
-    stage = ReplicaHarness(3).serve()
-    stage.raft.step(TransferLeadership(2))
-    stage.submit_and_run(put(1))
-    assert stage.replies == {1: Busy()}
+def test_command_is_rejected_during_leadership_transfer():
+    harness = ReplicaHarness(3).serve()
+    harness.raft.step(TransferLeadership(2))
+    harness.submit_and_run(put(1))
+    assert harness.replies == {1: Busy()}
 
 
-def test_what_was_admitted_is_proposed_before_a_place_is_handed_over():
-    """Whoever reads it waits until it is applied, or the leadership has ended; and that may stay."""
-    stage = ReplicaHarness(3).serve()
-    stage.submit(put(1))
-    assert stage.replica.transfer_leadership(2) is None
-    stage.run_until_idle()
-    assert (stage.request_queues, stage.raft.last_entry_id.index) == ({1: "waiting"}, 3)
+def test_admitted_command_is_proposed_before_leadership_transfer():
+    """Readers wait until the write is applied or leadership ends, and a failed transfer does not end it."""
+    harness = ReplicaHarness(3).serve()
+    harness.submit(put(1))
+    assert harness.replica.transfer_leadership(2) is None
+    harness.run_until_idle()
+    assert (harness.request_queues, harness.raft.last_entry_id.index) == ({1: "proposed"}, 3)
 
 
-# -- the end of leadership -------------------------------------------------------------------------------------------
+# -- loss of leadership ----------------------------------------------------------------------------------------------
 
 
-def everywhere(stage: ReplicaHarness) -> None:
-    """A leader with a request in each place; copy 1 is proposed."""
-    stage.machine.split_results[3] = [Wait("token")]
-    stage.submit_and_run(put(1), get(2), put(3))
-    stage.submit(put(4), get(5))
-    places = {1: "waiting", 2: "rounds", 3: "parked", 4: "proposals", 5: "reading"}
-    assert stage.request_queues == places
+def fill_request_queues(harness: ReplicaHarness) -> None:
+    """Put one request into each of the leader's five request queues. Request 1 is the proposed one."""
+    harness.machine.outcomes[3] = [Wait("token")]
+    harness.submit_and_run(put(1), get(2), put(3))
+    harness.submit(put(4), get(5))
+    queues = {1: "proposed", 2: "reads_by_round", 3: "parked", 4: "unproposed", 5: "queued_reads"}
+    assert harness.request_queues == queues
 
 
-def test_f3_what_was_proposed_is_not_answered_when_leadership_is_lost_and_all_else_is():
-    stage = ReplicaHarness(3).serve()
-    everywhere(stage)
-    stage.lose_leadership()
-    assert stage.replies == dict.fromkeys((2, 3, 4, 5), ELSEWHERE)
-    assert not stage.request_queues
-    assert stage.replica.leader_term == 0
-    assert stage.calls.index(("follow",)) < stage.calls.index(("reply", 2, ELSEWHERE))
+def test_f3_leadership_loss_answers_all_but_proposed_requests():
+    harness = ReplicaHarness(3).serve()
+    fill_request_queues(harness)
+    harness.lose_leadership()
+    assert harness.replies == dict.fromkeys((2, 3, 4, 5), REDIRECT)
+    assert not harness.request_queues
+    assert harness.replica.leader_term == 0
+    assert harness.calls.index(("step_down",)) < harness.calls.index(("reply", 2, REDIRECT))
 
 
-def test_f3_what_waits_on_a_replica_that_goes_is_answered_unless_it_was_proposed():
-    stage = ReplicaHarness(3).serve()
-    everywhere(stage)
-    stage.replica.stop()
-    assert stage.replies == dict.fromkeys((2, 3, 4, 5), NOBODY_KNOWN)
-    assert not stage.request_queues
-    stage.replica.stop()
-    assert len(stage.calls_of("follow")) == 1
+def test_f3_stopped_replica_answers_all_but_proposed_requests():
+    harness = ReplicaHarness(3).serve()
+    fill_request_queues(harness)
+    harness.replica.stop()
+    assert harness.replies == dict.fromkeys((2, 3, 4, 5), NO_LEADER)
+    assert not harness.request_queues
+    harness.replica.stop()
+    assert len(harness.calls_of("step_down")) == 1
 
 
-def test_f3_a_reply_that_only_waited_is_given_when_leadership_is_lost():
-    stage = ReplicaHarness(3).serve()
-    stage.machine.apply_results[b"+x"] = ApplyResult("applied", wait=Wait("token"))
-    stage.submit_and_run(put(1))
-    stage.acknowledge(3)
-    stage.sync()
-    assert stage.request_queues == {1: "parked"}
-    stage.lose_leadership()
-    assert stage.replies == {1: "applied"}
+def test_f3_parked_reply_is_sent_on_leadership_loss():
+    harness = ReplicaHarness(3).serve()
+    harness.machine.apply_results[b"+x"] = ApplyResult("applied", wait=Wait("token"))
+    harness.submit_and_run(put(1))
+    harness.acknowledge(3)
+    harness.sync()
+    assert harness.request_queues == {1: "parked"}
+    harness.lose_leadership()
+    assert harness.replies == {1: "applied"}
 
 
-def test_f3_a_change_that_is_not_applied_is_not_answered_when_leadership_is_lost():
-    stage = ReplicaHarness(3).serve()
-    stage.change_members(1, (11, 12, 13), (14,))
-    stage.run_until_idle()
-    assert stage.request_queues == {1: "ordered"}
-    stage.lose_leadership()
-    assert (stage.request_queues, stage.replies) == ({}, {})
+def test_f3_unapplied_membership_change_is_unanswered_on_leadership_loss():
+    harness = ReplicaHarness(3).serve()
+    harness.change_members(1, (11, 12, 13), (14,))
+    harness.run_until_idle()
+    assert harness.request_queues == {1: "config_changes"}
+    harness.lose_leadership()
+    assert (harness.request_queues, harness.replies) == ({}, {})
 
 
-def test_f3_an_entry_that_a_later_leader_puts_at_the_same_index_answers_no_older_request():
-    stage = ReplicaHarness(3).serve()
-    stage.submit_and_run(put(1))
-    assert stage.request_queues == {1: "waiting"}
-    stage.receive(3, Append(3, EntryId(2, 2), (Entry(3, EntryKind.COMMAND, b"theirs"),), 3))
-    stage.sync()
-    assert stage.calls_of("apply") == [("apply", b"theirs", None)]
-    assert not stage.replies
+def test_f3_later_leaders_entry_does_not_answer_old_request():
+    harness = ReplicaHarness(3).serve()
+    harness.submit_and_run(put(1))
+    assert harness.request_queues == {1: "proposed"}
+    harness.receive(3, Append(3, EntryId(2, 2), (Entry(3, EntryKind.COMMAND, b"theirs"),), 3))
+    harness.sync()
+    assert harness.calls_of("apply") == [("apply", b"theirs", None)]
+    assert not harness.replies
 
 
-def test_a_machine_knows_its_members_before_anything_is_applied():
-    stage = ReplicaHarness(3)
-    assert stage.machine.configuration == stage.raft.configuration
+def test_state_machine_has_configuration_before_first_apply():
+    harness = ReplicaHarness(3)
+    assert harness.machine.configuration == harness.raft.configuration
 
 
-def test_a_machine_leads_and_follows_once_for_each_leadership():
-    stage = ReplicaHarness(3).serve()
-    stage.submit_and_run(put(1))
-    assert not stage.calls_of("lead"), "it led already"
-    stage.lose_leadership()
-    stage.tick(0.1)
-    assert stage.calls_of("lead", "follow") == [("follow",)]
+def test_leadership_callbacks_run_once_per_term():
+    harness = ReplicaHarness(3).serve()
+    harness.submit_and_run(put(1))
+    assert not harness.calls_of("become_leader"), "on_become_leader was already called"
+    harness.lose_leadership()
+    harness.tick(0.1)
+    assert harness.calls_of("become_leader", "step_down") == [("step_down",)]
 
 
-def test_f3_leadership_that_is_lost_and_won_again_within_a_step_begins_anew():
-    stage = ReplicaHarness(3).serve()
-    stage.submit_and_run(put(1))
-    stage.submit(put(2))
+def test_f3_leadership_regained_within_a_step_resets_requests():
+    harness = ReplicaHarness(3).serve()
+    harness.submit_and_run(put(1))
+    harness.submit(put(2))
     for source, message in ((3, Append(3, INITIAL_ENTRY_ID, (), 1)), (3, TimeoutNow(3)), (2, VoteReply(4, True))):
-        stage.raft.receive(source, message)
-    assert stage.raft.role is Role.LEADER
-    stage.submit_and_run(put(3), get(4))
-    assert stage.replies == dict.fromkeys((2, 3, 4), NOBODY_KNOWN)
-    assert (stage.request_queues, stage.replica.leader_term) == ({}, 0)
-    assert stage.calls_of("lead", "follow") == [("follow",)]
-    stage.sync()
-    stage.receive(2, AppendReply(4, 4))
-    assert stage.calls_of("apply") == [("apply", b"+x", None)], "committed after all, and still not answered"
-    assert (1 in stage.replies, stage.replica.leader_term) == (False, 4)
+        harness.raft.receive(source, message)
+    assert harness.raft.role is Role.LEADER
+    harness.submit_and_run(put(3), get(4))
+    assert harness.replies == dict.fromkeys((2, 3, 4), NO_LEADER)
+    assert (harness.request_queues, harness.replica.leader_term) == ({}, 0)
+    assert harness.calls_of("become_leader", "step_down") == [("step_down",)]
+    harness.sync()
+    harness.receive(2, AppendReply(4, 4))
+    assert harness.calls_of("apply") == [("apply", b"+x", None)], "the entry commits, but its request stays unanswered"
+    assert (1 in harness.replies, harness.replica.leader_term) == (False, 4)

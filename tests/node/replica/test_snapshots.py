@@ -1,4 +1,4 @@
-"""What a leader keeps and holds for a follower whose rows are on their way."""
+"""Sending snapshots: lazy reading of chunks, log retention for lagging followers, and the concurrency limit."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -16,11 +16,19 @@ from argosy.node.raft.progress import ProgressState
 from argosy.node.replica import lifecycle
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.ranges.state.state_machine import unpack_range_state
-from tests.node.raftstore.test_store import GROUP, LINK, TWO, Node, dump, led, pieces
+from tests.node.raftstore.test_store import (
+    CONN_ID,
+    GROUP,
+    TWO_VOTERS,
+    Node,
+    become_leader,
+    chunk_positions,
+    export_snapshot,
+)
 
 
-class File(Sequence[bytes]):
-    """Chunks that are read when somebody asks for them."""
+class RecordingChunks(Sequence[bytes]):
+    """A sequence of four chunks that records which ones are read."""
 
     def __init__(self) -> None:
         self.read: list[int] = []
@@ -28,121 +36,128 @@ class File(Sequence[bytes]):
     def __len__(self) -> int:
         return 4
 
-    def __getitem__(self, place: Any) -> Any:
-        self.read.append(place)
-        return ([b"rows"] * len(self))[place]
+    def __getitem__(self, position: Any) -> Any:
+        self.read.append(position)
+        return ([b"rows"] * len(self))[position]
 
 
-def test_a_large_snapshot_is_read_as_it_leaves() -> None:
-    node, file = Node(), File()
-    effects = dump(node, led(node), b"echo", file)  # type: ignore[arg-type]
-    assert pieces(effects) == file.read == [0, 1]
-    ((_, _, ((copy, *_),)),) = effects.sends[2:]
-    assert pieces(node.step(Frame(LINK, FrameKind.REPLIES, ((copy, encode(NotLeader(GROUP, 2))),)))) == [2, 3]
-    assert file.read == [0, 1, 2, 3]
+def test_snapshot_chunks_are_read_as_they_are_sent() -> None:
+    node, chunks = Node(), RecordingChunks()
+    effects = export_snapshot(node, become_leader(node), b"echo", chunks)  # type: ignore[arg-type]
+    assert chunk_positions(effects) == chunks.read == [0, 1]
+    ((_, _, ((request_id, *_),)),) = effects.sends[2:]
+    assert chunk_positions(
+        node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
+    ) == [2, 3]
+    assert chunks.read == [0, 1, 2, 3]
 
 
-def test_no_snapshot_is_made_of_the_empty_replica_that_a_leader_was() -> None:
+def test_export_of_uninitialized_state_is_not_sent() -> None:
     node = Node()
-    group = led(node)
+    replica = become_leader(node)
     node.state.export_snapshot = lambda *_: None  # type: ignore[method-assign]
-    node.host.snapshots.queue_snapshot(group, 1)
-    group.machine.span_of_state = unpack_range_state  # that of a range takes no empty mark
-    assert not pieces(node.step(SnapshotExported(1, 0, encode_replica_state(2, EMPTY_CONFIGURATION, b""), ())))
-    assert not node.host.snapshots._active_nodes
+    node.store.snapshots.queue_snapshot(replica, 1)
+    replica.machine.span_of_state = unpack_range_state  # A range's decoder rejects an empty state.
+    assert not chunk_positions(node.step(SnapshotExported(1, 0, encode_replica_state(2, EMPTY_CONFIGURATION, b""), ())))
+    assert not node.store.snapshots._active_nodes
 
 
-@pytest.mark.parametrize(("runs", "others", "kept"), [(False, 0, 10), (True, 0, 40), (False, 63, 5), (True, 63, 5)])
-def test_more_of_a_log_is_kept_for_a_follower_whose_node_runs(
-    runs: bool, others: int, kept: int, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("is_live", "others", "kept"), [(False, 0, 10), (True, 0, 40), (False, 63, 5), (True, 63, 5)])
+def test_more_log_is_retained_for_a_live_follower(
+    is_live: bool, others: int, kept: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its rows may be on their way: without what was written meanwhile it would need them again, and so on. But where
-    followers of many groups lag, as after a death, a node has no memory for so much of each."""
+    """A live follower may be receiving a snapshot. Without the entries written meanwhile, it would need another.
+
+    If the followers of many groups lag, as after a node failure, there is not enough memory to retain that much for
+    each.
+    """
     monkeypatch.setattr(lifecycle, "LOG_RETAINED_BYTES", 100)
     node = Node()
-    group = led(node)
-    raft = group.raft
-    raft.leader_state.set_configuration(TWO, 1)
+    replica = become_leader(node)
+    raft = replica.raft
+    raft.leader_state.set_configuration(TWO_VOTERS, 1)
     raft.log.extend([Entry(raft.term, 0, b"ten bytes.")] * 100)
     raft.commit = raft.applied = last = raft.log.last_index
     raft.log.stable = raft.log.submitted = last
-    if runs:
+    if is_live:
         raft.support.record_grant(1, 1, 9.0)
-    node.host.replicas.by_group.update(dict.fromkeys(range(1000), group))
-    node.host.replicas._lagging[runs].update(dict.fromkeys(range(100, 100 + others)))
-    node.host.replicas._lagging[not runs].update(dict.fromkeys(range(1000)))
-    node.host.replicas.on_state_flushed(GROUP, last)
+    node.store.replicas.by_group.update(dict.fromkeys(range(1000), replica))
+    node.store.replicas._lagging[is_live].update(dict.fromkeys(range(100, 100 + others)))
+    node.store.replicas._lagging[not is_live].update(dict.fromkeys(range(1000)))
+    node.store.replicas.on_state_flushed(GROUP, last)
     assert last - raft.log.base.index == kept
 
 
-def test_a_log_of_which_nothing_is_kept_takes_no_room_from_others(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its range may rest from now on, and then nobody looks at it again."""
+def test_fully_compacted_log_takes_no_retention_budget(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The range may stay idle from here on, and then its log is never examined again."""
     monkeypatch.setattr(lifecycle, "LOG_RETAINED_BYTES", 5)
     node = Node()
-    raft = led(node).raft
-    raft.leader_state.set_configuration(TWO, 1)
+    raft = become_leader(node).raft
+    raft.leader_state.set_configuration(TWO_VOTERS, 1)
     raft.log.extend([Entry(raft.term, 0, b"ten bytes.")])
     raft.commit = raft.applied = raft.log.stable = raft.log.submitted = last = raft.log.last_index
-    node.host.replicas.on_state_flushed(GROUP, last)
-    assert raft.log.base.index == last and not any(node.host.replicas._lagging.values())
+    node.store.replicas.on_state_flushed(GROUP, last)
+    assert raft.log.base.index == last and not any(node.store.replicas._lagging.values())
 
 
-def test_a_log_of_which_little_is_kept_takes_no_room_from_others() -> None:
-    """After a death thousands of ranges have another leader, whose first entry the dead node lacks."""
+def test_small_retained_log_takes_no_retention_budget() -> None:
+    """After a node fails, thousands of ranges have a new leader whose first entry the failed node lacks."""
     node = Node()
-    raft = led(node).raft
-    raft.leader_state.set_configuration(TWO, 1)
+    raft = become_leader(node).raft
+    raft.leader_state.set_configuration(TWO_VOTERS, 1)
     before = raft.log.base.index
-    for count, counts in ((3, False), (SMALL_LOG_BYTES, True)):
+    for count, is_lagging in ((3, False), (SMALL_LOG_BYTES, True)):
         raft.log.extend([Entry(raft.term, 0, b"x")] * count)
         raft.commit = raft.applied = raft.log.stable = raft.log.submitted = last = raft.log.last_index
-        node.host.replicas.on_state_flushed(GROUP, last)
+        node.store.replicas.on_state_flushed(GROUP, last)
         assert raft.log.base.index == before
-        assert node.host.replicas._lagging[False] == ({GROUP: None} if counts else {})
+        assert node.store.replicas._lagging[False] == ({GROUP: None} if is_lagging else {})
 
 
-def test_few_snapshots_are_under_way_at_once() -> None:
-    """A node that comes back may need those of all its ranges, and holds each whole until its rows are durable."""
-    node, asked = Node(), []
-    group = led(node)
-    group.raft.leader_state.set_configuration(TWO, 1)
-    standing = group.raft.leader_state.progress_of(1)
-    node.state.export_snapshot = lambda ticket, *span: asked.append(ticket)  # type: ignore[method-assign]
+def test_concurrent_snapshots_are_limited_per_node() -> None:
+    """A returning node may need a snapshot for every range, and holds each in memory until it is durable."""
+    node, export_ids = Node(), []
+    replica = become_leader(node)
+    replica.raft.leader_state.set_configuration(TWO_VOTERS, 1)
+    progress = replica.raft.leader_state.progress_of(1)
+    node.state.export_snapshot = lambda export_id, *span: export_ids.append(export_id)  # type: ignore[method-assign]
     for _ in range(CONCURRENT_SNAPSHOTS_MAX + 2):
-        node.host.snapshots.queue_snapshot(group, 1)
-    assert asked == [1, 2]
-    group.pending().node_by_replica[7] = 3
-    node.host.snapshots.queue_snapshot(group, 7)
-    assert asked.pop() == 3, "another node does not wait for one that may have no room"
-    standing.state = ProgressState.SNAPSHOT
-    mark = encode_replica_state(2, TWO, b"echo", INITIAL_ENTRY_ID)
-    effects, now = node.step(SnapshotExported(1, 1, mark, [b"rows"] * 2)), 0.0
+        node.store.snapshots.queue_snapshot(replica, 1)
+    assert export_ids == [1, 2]
+    replica.pending().node_by_replica[7] = 3
+    node.store.snapshots.queue_snapshot(replica, 7)
+    assert export_ids.pop() == 3, "a node does not wait for another, whose disk may be full"
+    progress.state = ProgressState.SNAPSHOT
+    replica_state = encode_replica_state(2, TWO_VOTERS, b"echo", INITIAL_ENTRY_ID)
+    effects, now = node.step(SnapshotExported(1, 1, replica_state, [b"rows"] * 2)), 0.0
     for _ in range(3):
-        assert asked == [1, 2], "it is sent, but not yet durable where it went"
-        ((copy, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
+        assert export_ids == [1, 2], "the snapshot is sent, but not yet durable on the follower"
+        ((request_id, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
         now += SNAPSHOT_POLL_SECONDS
-        node.host.step(now, (Frame(LINK, FrameKind.REPLIES, ((copy, encode(NotLeader(GROUP, 2))),)),))
-        effects = node.host.step(now + SNAPSHOT_POLL_SECONDS, ())
-    standing.state = ProgressState.REPLICATE
-    ((copy, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
-    node.step(Frame(LINK, FrameKind.REPLIES, ((copy, encode(NotLeader(GROUP, 2))),)))
-    assert asked == [1, 2, 4]
+        node.store.step(now, (Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)),))
+        effects = node.store.step(now + SNAPSHOT_POLL_SECONDS, ())
+    progress.state = ProgressState.REPLICATE
+    ((request_id, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
+    node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
+    assert export_ids == [1, 2, 4]
 
 
-def test_a_follower_that_is_gone_gives_its_place_for_snapshots_back() -> None:
-    """Others answer in its place, that they have no link to it either."""
-    node, asked = Node(), []
-    group = led(node)
-    group.raft.leader_state.set_configuration(TWO, 1)
-    node.state.export_snapshot = lambda ticket, *span: asked.append(ticket)  # type: ignore[method-assign]
+def test_disconnected_follower_releases_its_snapshot_slot() -> None:
+    """A proxy answers the polls in its place, with the reply that it cannot reach the follower either."""
+    node, export_ids = Node(), []
+    replica = become_leader(node)
+    replica.raft.leader_state.set_configuration(TWO_VOTERS, 1)
+    node.state.export_snapshot = lambda export_id, *span: export_ids.append(export_id)  # type: ignore[method-assign]
     for _ in range(CONCURRENT_SNAPSHOTS_MAX + 1):
-        node.host.snapshots.queue_snapshot(group, 1)
-    group.raft.leader_state.progress_of(1).state = ProgressState.SNAPSHOT
-    effects = node.step(SnapshotExported(1, 1, encode_replica_state(2, TWO, b"echo", INITIAL_ENTRY_ID), [b"rows"] * 2))
-    ((copy, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
-    node.step(Frame(LINK, FrameKind.REPLIES, ((copy, encode(NotLeader(GROUP, 2))),)))
-    node.step(Connected(33, Hello(PeerRole.NODE, b"c" * 16, 3, 1, "n3:1", ())), Disconnected(LINK))
-    effects = node.host.step(SNAPSHOT_POLL_SECONDS, ())
-    ((copy, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
-    node.step(Frame(33, FrameKind.REPLIES, ((copy, encode(NotLeader(GROUP, 0))),)))
-    assert asked == [1, 2, 3]
+        node.store.snapshots.queue_snapshot(replica, 1)
+    replica.raft.leader_state.progress_of(1).state = ProgressState.SNAPSHOT
+    effects = node.step(
+        SnapshotExported(1, 1, encode_replica_state(2, TWO_VOTERS, b"echo", INITIAL_ENTRY_ID), [b"rows"] * 2)
+    )
+    ((request_id, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
+    node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
+    node.step(Connected(33, Hello(PeerRole.NODE, b"c" * 16, 3, 1, "n3:1", ())), Disconnected(CONN_ID))
+    effects = node.store.step(SNAPSHOT_POLL_SECONDS, ())
+    ((request_id, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
+    node.step(Frame(33, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 0))),)))
+    assert export_ids == [1, 2, 3]

@@ -1,4 +1,4 @@
-"""Fakes behind an engine: a host that echoes, a journal with a thread of its own, a state with pipes."""
+"""Fakes for event loop tests: a store that echoes, a log store with its own thread, and a state store with a pipe."""
 
 import os
 import threading
@@ -14,16 +14,16 @@ from argosy.node.transport.transport import Transport
 from tests.node.support.loopback import node_hello
 
 DURABLE, PLAIN, STOP, BREAK = b"durable", b"plain", b"stop", b"break"
-LOCAL_CALLER = 0  # as the link of a request: a caller in this process, who is answered without one
+LOCAL_CALLER = 0  # The connection id of a caller in this process, which is answered without a connection.
 
 
 def request_frame(request_id: int, body: bytes) -> Frame:
-    """Of such a caller."""
+    """Return a request frame from a caller in this process."""
     return Frame(LOCAL_CALLER, FrameKind.REQUESTS, ((request_id, 0, 0, body),))
 
 
 class FakeLogStore:
-    """Answers each record from its own thread."""
+    """A log store that reports each record as synced from its own thread."""
 
     def __init__(self, notify: Callable[[Any], None]) -> None:
         self._queue: SimpleQueue[LogRecord | None] = SimpleQueue()
@@ -32,7 +32,7 @@ class FakeLogStore:
         self._thread.start()
         self.records: list[LogRecord] = []
         self.staged_sequence = 0
-        self.writers: list[int] = []  # the threads that wrote what was kept
+        self.writers: list[int] = []  # The threads that wrote staged records.
 
     def submit(self, record: LogRecord) -> None:
         self.records.append(record)
@@ -55,7 +55,7 @@ class FakeLogStore:
         return {}
 
     def compact(self, group_id: int, index: int) -> None:
-        raise AssertionError("nothing is cut here")
+        raise AssertionError("these tests must not compact the log")
 
     def close(self) -> None:
         self._queue.put(None)
@@ -63,7 +63,7 @@ class FakeLogStore:
 
 
 class PipeStateStore:
-    """A pipe that the test writes to; what comes by it is told as flushed marks."""
+    """A state store that reports each byte written to its pipe as a flushed index."""
 
     def __init__(self) -> None:
         self._source, self.target = os.pipe()
@@ -77,7 +77,7 @@ class PipeStateStore:
             return []
 
     def replace_pipe(self) -> None:
-        """As a writer does that was started again: same number, another pipe."""
+        """Replace the pipe but keep its descriptor numbers, as a restart of the writer process does."""
         source, target = os.pipe()
         os.dup2(source, self._source)
         os.dup2(target, self.target)
@@ -100,9 +100,10 @@ class PipeStateStore:
 
 
 class EchoStore:
-    """Echoes requests: at once, or when the step's record is synced. Asserts that one thread is in it.
+    """A store that echoes each request, immediately or after the step's log record is synced.
 
-    `replies` are those to callers in this process, which end the flows of `callers`.
+    It asserts that only one thread uses it at a time. `replies` holds the replies to callers in this process, and each
+    reply completes the matching callback in `callers`.
     """
 
     def __init__(self) -> None:
@@ -117,7 +118,7 @@ class EchoStore:
         self.dials: list[tuple[int, str]] = []
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
-        assert self.busy.acquire(blocking=False), "two threads are in the host"
+        assert self.busy.acquire(blocking=False), "two threads are using the store"
         self.steps.append(now)
         effects = Effects()
         for event in events:
@@ -135,8 +136,8 @@ class EchoStore:
         return effects
 
     def spawn(self, now: float, coroutine: Any, done: DoneCallback) -> bool:
-        """A flow is here a function of the test's, which is told how to end. It may have changed anything."""
-        assert self.busy.acquire(blocking=False), "two threads are in the host"
+        """Call `coroutine`, which here is a plain function, with `done`. Always reports that a step is needed."""
+        assert self.busy.acquire(blocking=False), "two threads are using the store"
         try:
             coroutine(done)
         finally:
@@ -144,8 +145,8 @@ class EchoStore:
         return True
 
     def try_read(self, now: float, instruction: Any) -> Any:
-        """A wish is here its own reply."""
-        assert not self.busy.locked(), "two threads are in the host"
+        """Return the instruction as its own reply."""
+        assert not self.busy.locked(), "two threads are using the store"
         if instruction == BREAK:
             raise ZeroDivisionError("a mistake")
         return instruction
@@ -175,7 +176,7 @@ class EchoStore:
 
 
 class FakeNode:
-    """An engine with fakes behind it."""
+    """A real event loop and transport with fake stores."""
 
     def __init__(self, hello: Hello | None = None) -> None:
         own_hello = hello or node_hello(1)
@@ -187,7 +188,7 @@ class FakeNode:
         self.replies, self.callers = self.store.replies, self.store.callers
 
     def submit(self, request_id: int, body: bytes) -> None:
-        """As a flow leaves a request behind whose caller takes the next turn himself: nobody is woken."""
+        """Queue a request without waking the loop, like a coroutine whose caller runs the next iteration itself."""
         self.event_loop._events.append(request_frame(request_id, body))
 
     def close(self) -> None:

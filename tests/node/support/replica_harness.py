@@ -1,5 +1,4 @@
-"""One replica with nothing real around it but its Raft core: a holder that writes down what is asked of it, in order,
-and a machine that does as it is told. Read next: tests/node/replica/test_replica_requests.py."""
+"""A harness for one replica with a real Raft core, a fake store that records calls, and a scripted state machine."""
 
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
@@ -40,7 +39,7 @@ CallLog = list[tuple[Any, ...]]
 
 @dataclass(frozen=True, slots=True)
 class FakeMessage(CommandRequest, QueryRequest):
-    """A message of which nobody needs to know more."""
+    """A request with only the attributes that dispatch reads."""
 
     kind: str | None
     needs_timestamp: bool = False
@@ -55,7 +54,7 @@ def get(request_id: int, since: float = 0.0) -> Request:
 
 
 class Signal:
-    """What flows wait for until a test sets it (`Keeper.set`)."""
+    """An event that coroutines wait for until a test calls `FakeStore.set_signal`."""
 
 
 def wait_for_signal(signal: Signal) -> Coro[Any]:
@@ -63,15 +62,19 @@ def wait_for_signal(signal: Signal) -> Coro[Any]:
 
 
 def record_run(ran: list[int], number: int) -> Coro[None]:
-    """A flow that notes that it ran."""
+    """Append `number` to `ran` when this coroutine runs."""
     ran.append(number)
     return
     yield
 
 
 class ScriptedMachine:
-    """A machine. `outcomes` are what admit and read say to a copy, one after the other, before the ordinary;
-    `given` is what applying an entry gives. The ordinary: propose with the stamp `+`, reply the entry's body."""
+    """A state machine whose results are set by the test.
+
+    `outcomes` maps a request id to the successive results of `admit` or `read`, and `apply_results` maps an entry's
+    body to the result of `apply`. By default, a command is proposed with the header `+`, and its reply is the entry's
+    body.
+    """
 
     configuration: Configuration | None = None
     frozen_merge_id = 0
@@ -79,9 +82,9 @@ class ScriptedMachine:
 
     def __init__(self, calls: CallLog) -> None:
         self.calls = calls
-        self.saved_state = b"mark"
+        self.saved_state = b"state"
         self.state_version = 0
-        self.split_results: dict[int, list[Any]] = {}
+        self.outcomes: dict[int, list[Any]] = {}
         self.apply_results: dict[bytes, ApplyResult] = {}
         self.tasks: list[Coro[Any]] = []
 
@@ -97,7 +100,7 @@ class ScriptedMachine:
         return self._next(request.request_id, Answer("read"))
 
     def _next(self, request_id: int, default: Any) -> Any:
-        outcomes = self.split_results.get(request_id)
+        outcomes = self.outcomes.get(request_id)
         return outcomes.pop(0) if outcomes else default
 
     def apply(self, body: bytes, request: Request | None) -> ApplyResult:
@@ -105,18 +108,18 @@ class ScriptedMachine:
         return self.apply_results.get(body) or ApplyResult(body)
 
     def on_become_leader(self, term: int) -> None:
-        self.calls.append(("lead", term))
+        self.calls.append(("become_leader", term))
 
     def on_step_down(self) -> None:
-        self.calls.append(("follow",))
+        self.calls.append(("step_down",))
 
     def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
-        flows, self.tasks = self.tasks, []
-        return flows
+        tasks, self.tasks = self.tasks, []
+        return tasks
 
 
 class FakeStateStore:
-    """A state that keeps no rows: how full it is, and what was sealed."""
+    """A state store without rows. It reports a load factor and records the committed batches."""
 
     def __init__(self, calls: CallLog) -> None:
         self.calls = calls
@@ -127,12 +130,14 @@ class FakeStateStore:
 
     def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
         assert group_id == GROUP
-        self.calls.append(("seal", index, replica_state))
+        self.calls.append(("commit_batch", index, replica_state))
 
 
 class FakeStore:
-    """What a group needs of its host and of that one's parts, which are all this one. `did` is all that was asked of
-    it, its state and its machine, in order."""
+    """A stand-in for the store and for all of its components that a replica uses.
+
+    `calls` lists the calls to the store, the state store and the state machine, in order.
+    """
 
     def __init__(self, settings: NodeSettings) -> None:
         self.now, self.steps, self.keys_scanned = 0.0, 0, 0
@@ -160,7 +165,7 @@ class FakeStore:
         return False
 
     def dispatch_to_replica(self, request: Request) -> None:
-        self.calls.append(("hand over", request.request_id))
+        self.calls.append(("dispatch", request.request_id))
         self.replica.handle_request(request)
 
     def set_signal(self, signal: Signal, value: Any = "set") -> None:
@@ -169,7 +174,7 @@ class FakeStore:
                 self.coroutines.on_reply(request_id, value)
 
     def start_task(self, coroutine: Coro[Any], done: Callable[[Any, BaseException | None], None] | None = None) -> None:
-        self.calls.append(("start",))
+        self.calls.append(("start_task",))
         self.coroutines.start(coroutine, done)
 
     def send_raft(self, replica: Replica, target: int, message: RaftMessage) -> None:
@@ -181,22 +186,22 @@ class FakeStore:
         self.written.append((replica.raft.last_entry_id, messages))
 
     def send_after_sync(self, replica: Replica, messages: Sequence[tuple[int, RaftMessage]]) -> None:
-        self.calls.append(("promise", list(messages)))
+        self.calls.append(("send_after_sync", list(messages)))
 
     def schedule_apply(self, replica: Replica) -> None:
-        self.calls.append(("apply soon",))
+        self.calls.append(("schedule_apply",))
 
     def apply_split(self, parent: Replica, effect: StartGroup) -> None:
-        self.calls.append(("start group", effect))
+        self.calls.append(("apply_split", effect))
 
     def apply_merge(self, parent: Replica, effect: StopGroup) -> None:
-        self.calls.append(("stop group", effect))
+        self.calls.append(("apply_merge", effect))
 
     def queue_snapshot(self, replica: Replica, follower: int) -> None:
-        self.calls.append(("send snapshot", follower))
+        self.calls.append(("queue_snapshot", follower))
 
     def handle_offer(self, replica: Replica, offer: SnapshotOffer) -> None:
-        self.calls.append(("take snapshot", offer))
+        self.calls.append(("handle_offer", offer))
 
     def remove(self, group_id: int, replica_id: int) -> None:
         self.calls.append(("removed",))
@@ -206,11 +211,14 @@ class FakeStore:
         replica.raft.step(Tick(self.now))
 
     def add_timeout(self, deadline: float, replica: Replica, token: Hashable) -> None:
-        self.calls.append(("alarm", token, deadline - self.now))
+        self.calls.append(("add_timeout", token, deadline - self.now))
 
 
 class ReplicaHarness:
-    """Replica 1 of so many voters; replica n lives on node 10 + n. The test plays the others, the disk and the time."""
+    """Replica 1 of a group with `voters` voters, in which replica n is on node 10 + n.
+
+    The test plays the other replicas, the disk and the clock.
+    """
 
     def __init__(self, voters: int = 1, support: bool = False, apply_later_bytes: int = 2048) -> None:
         members = tuple(Member(each, 10 + each) for each in range(1, voters + 1))
@@ -223,34 +231,37 @@ class ReplicaHarness:
         self.raft = Raft(
             1, configuration, hard, INITIAL_ENTRY_ID, (), INITIAL_ENTRY_ID.index, settings, lambda: 0.5, 0.0
         )
-        self.raft.grace_until = 0.0  # it has promised nothing in an earlier life
+        self.raft.grace_until = 0.0  # No earlier incarnation has granted support.
         self.replica = self.store.replica = Replica(self.store, GROUP, 1, self.raft, self.machine)  # type: ignore[arg-type]
 
     def calls_of(self, *kinds: str) -> CallLog:
-        """What was done of these kinds."""
+        """Return the recorded calls of these kinds."""
         return [each for each in self.calls if each[0] in kinds]
 
     @property
     def replies(self) -> dict[int, Any]:
-        """By copy. Nothing is answered twice."""
+        """The replies by request id. Asserts that no request was answered twice."""
         rows = [each[1:] for each in self.calls if each[0] == "reply"]
         assert len(dict(rows)) == len(rows), rows
         return dict(rows)
 
     @property
     def sent_messages(self) -> CallLog:
-        """(target, message) of all that left at once."""
+        """The (target, message) pair of each Raft message that was sent."""
         return [each[1:] for each in self.calls if each[0] == "send"]
 
     @property
     def request_queues(self) -> dict[int, str]:
-        """Where each request is, by copy; never in two places, and nowhere once it is answered."""
+        """The queue of each pending request, by request id.
+
+        Asserts that no request is in two queues, and that no answered request is in any.
+        """
         replica = self.replica
-        rows = [(request.request_id, "proposals") for _, request in replica.pending().unproposed]
-        rows += [(request.request_id, "waiting") for request in replica.pending().proposed.values()]
-        rows += [(request.request_id, "reading") for request in replica.pending().queued_reads]
+        rows = [(request.request_id, "unproposed") for _, request in replica.pending().unproposed]
+        rows += [(request.request_id, "proposed") for request in replica.pending().proposed.values()]
+        rows += [(request.request_id, "queued_reads") for request in replica.pending().queued_reads]
         rows += [
-            (request.request_id, "rounds")
+            (request.request_id, "reads_by_round")
             for requests in replica.pending().reads_by_round.values()
             for request in requests
         ]
@@ -258,7 +269,7 @@ class ReplicaHarness:
             (request.request_id, "parked") for waiters in replica.pending().parked.values() for request, _ in waiters
         ]
         rows += [
-            (request.request_id, "ordered")
+            (request.request_id, "config_changes")
             for requests in replica.pending().config_changes.values()
             for request in requests
         ]
@@ -267,7 +278,7 @@ class ReplicaHarness:
         return dict(rows)
 
     def admin_request(self, request_id: int, message: Any) -> None:
-        """One of the host's own messages comes."""
+        """Deliver an admin request, which bypasses the state machine."""
         request = Request(1, request_id, GROUP, 1, b"", message, 0.0)
         self.store.schedule(self.replica)
         reply = handle_admin_request(self.replica, request)
@@ -282,14 +293,14 @@ class ReplicaHarness:
         self.admin_request(request_id, TransferLeader(node))
 
     def run_until_idle(self) -> None:
-        """Let what was touched cycle."""
+        """Call `handle_ready` on the scheduled replicas until none is left."""
         while self.store.ready_queue:
-            touched, self.store.ready_queue = self.store.ready_queue, {}
-            for replica in touched:
+            scheduled, self.store.ready_queue = self.store.ready_queue, {}
+            for replica in scheduled:
                 replica.handle_ready()
 
     def submit(self, *requests: Request) -> None:
-        """Requests come, and the step has not ended yet."""
+        """Deliver requests without finishing the step."""
         for request in requests:
             self.store.schedule(self.replica)
             self.replica.handle_request(request)
@@ -305,7 +316,7 @@ class ReplicaHarness:
         self.run_until_idle()
 
     def sync(self) -> None:
-        """The disk answers for all that it was given."""
+        """Complete all pending log writes, and send the messages that waited for them."""
         written, self.store.written = self.store.written, []
         self.store.schedule(self.replica)
         for last, messages in written:
@@ -320,7 +331,7 @@ class ReplicaHarness:
         self.run_until_idle()
 
     def elect(self) -> "ReplicaHarness":
-        """It leads term 2, and its first entry, at index 2, is nowhere durable."""
+        """Make the replica the leader of term 2. Its first entry, at index 2, is not durable anywhere yet."""
         self.raft.support.record_grant(12, SUPPORT_EPOCH, LEASE_END)
         self.store.schedule(self.replica)
         self.raft.step(Campaign())
@@ -332,7 +343,7 @@ class ReplicaHarness:
         return self
 
     def serve(self, epoch: int = 0) -> "ReplicaHarness":
-        """Its first entry is applied; what was done so far is forgotten."""
+        """Elect the replica, apply its first entry, and clear the recorded calls."""
         self.elect()
         self.sync()
         self.acknowledge(2, epoch)
@@ -344,10 +355,10 @@ class ReplicaHarness:
         return self
 
     def acknowledge(self, index: int, epoch: int = 0) -> None:
-        """A majority holds the log durably up to here."""
+        """Acknowledge the log up to `index` from enough followers to form a quorum with the leader."""
         if len(self.raft.configuration.voters) > 1:
             self.receive(2, AppendReply(2, index, epoch))
 
     def lose_leadership(self) -> None:
-        """Replica 3 leads a later term."""
+        """Deliver an Append from replica 3 as the leader of a later term."""
         self.receive(3, Append(3, INITIAL_ENTRY_ID, (), 1))

@@ -127,7 +127,6 @@ class Node:
         self.store = Store(
             identity, log_store, self.state, hooks, lambda: 0.5, settings or NodeSettings(leases=leases), 0.0
         )
-        self.host = self.store  # The name that test_coroutine.py and test_space.py use.
         self.first = self.step(Connected(CONN_ID, Hello(PeerRole.NODE, b"c" * 16, 1, 1, "n1:1", ())), *frames)
 
     def step(self, *events: Any) -> Any:

@@ -315,7 +315,7 @@ class RangeStateMachine:
 
     def wait_for_txn(self, txn_id: bytes, timeout: float) -> Wait:
         """Park the request until the transaction's outcome is decided."""
-        return Wait(("verdict", txn_id), None, timeout)
+        return Wait(("txn_record", txn_id), None, timeout)
 
     def wait_for_write(self, key: bytes) -> Wait:
         """Park the request until an in-flight write of the key has been applied (rule R1)."""
@@ -376,7 +376,7 @@ class RangeStateMachine:
 
     def txn_wake_tokens(self, txn_id: bytes) -> Sequence[Hashable]:
         """Return the tokens to wake when a transaction's outcome is decided."""
-        return () if self.leader_state is None else (("verdict", txn_id),)
+        return () if self.leader_state is None else (("txn_record", txn_id),)
 
     def raise_min_start_ts(self, ts: int) -> None:
         """Reject writes of transactions that started at or below `ts`. This is the first step of GC (rule F5)."""

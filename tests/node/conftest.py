@@ -8,8 +8,8 @@ from tests.node.support.loopback import LoopbackNetwork
 
 
 @pytest.fixture
-def wired() -> Iterator[LoopbackNetwork]:
+def network() -> Iterator[LoopbackNetwork]:
     """Yield a loopback network, and close its endpoints afterwards."""
-    network = LoopbackNetwork()
-    yield network
-    network.close()
+    loopback = LoopbackNetwork()
+    yield loopback
+    loopback.close()

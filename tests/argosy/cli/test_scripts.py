@@ -28,8 +28,8 @@ from argosy.ranges.placement.recovery.collect import RecoveryReplicaInfo
 from argosy.txn.protocol.config import RETENTION_SECONDS
 from tests.argosy.cli.test_recover import create_survivor
 from tests.golden import Command, Verb, run_script, scripts
-from tests.ranges.placement.controller.test_controller import Cluster, served
-from tests.ranges.placement.recovery.test_plan import catalog, held, node, three
+from tests.ranges.placement.controller.test_controller import Cluster, call_service
+from tests.ranges.placement.recovery.test_plan import catalog, node, replica_info, voters_on
 
 SCRIPTS_DIR = Path(__file__).parent / "scripts"
 
@@ -71,16 +71,18 @@ class AdminScript(CliScript):
 
     def _request(self, message: Any) -> Any:
         cluster = self.cluster
-        reply = served(cluster, message, 0) if type(message) in cluster.driver.services else cluster.call(message)
+        reply = (
+            call_service(cluster, message, 0) if type(message) in cluster.controller.services else cluster.call(message)
+        )
         if isinstance(reply, Refused):
             raise click.ClickException(reply.reason)
         return reply
 
     def on_advance(self, command: Command) -> Iterator[str]:
         """`advance 3`: let 3 seconds pass, and print the requests that each group received."""
-        self.cluster.live(command.number(0))
+        self.cluster.run_for(command.number(0))
         for group_id, group in sorted(self.cluster.groups.items()):
-            if requests := self.cluster.told(group_id):
+            if requests := self.cluster.sent_requests(group_id):
                 yield f"g{group_id} ← {', '.join(requests)}"
             group.received.clear()
 
@@ -155,7 +157,7 @@ class RecoveryScript(CliScript):
             name: USER_SPACE + command.options[name].encode() for name in ("start", "end") if name in command.options
         }
         replicas = self.replicas.setdefault(number, [])
-        replicas.append(held(group, (index, term), three(*command.numbers("on")), number, **span))
+        replicas.append(replica_info(group, (index, term), voters_on(*command.numbers("on")), number, **span))
         known = catalog(nodes=(1, 2, 3, 4, 5)) if any(each.group_id == 0 for each in replicas) else None
         Path(f"n{number}.json").unlink(missing_ok=True)
         _write_file(f"n{number}.json", "recover collect", encode(node(number, *replicas, known=known)), [], {})

@@ -75,11 +75,11 @@ def test_flood_of_single_request_frames_is_limited() -> None:
     assert replies(effects)["served"] <= ADMITTED_BYTES_MAX // REQUEST_COST_BYTES
 
 
-def test_overloaded_node_returns_batch_without_decoding_it(wired: LoopbackNetwork) -> None:
-    node, client, _, client_conn_id = wired.pair()
+def test_overloaded_node_returns_batch_without_decoding_it(network: LoopbackNetwork) -> None:
+    node, client, _, client_conn_id = network.pair()
     rows = request_frame(1, 500).payload
     client.transport.send(client_conn_id, FrameKind.REQUESTS, rows)
-    wired.run_until(lambda: node.events_of(Frame))
+    network.run_until(lambda: node.events_of(Frame))
     (batch,) = node.payloads(FrameKind.REQUESTS)
     assert batch == encode(rows)
     server = Server(Done())
@@ -171,13 +171,13 @@ def test_parked_requests_of_disconnected_client_are_dropped() -> None:
     assert (conn_id, decode(body), server.evaluated) == (2, Done(), 1)
 
 
-def test_transport_reports_send_backlog_until_drained(wired: LoopbackNetwork) -> None:
-    node, client, node_conn_id, _ = wired.pair()
+def test_transport_reports_send_backlog_until_drained(network: LoopbackNetwork) -> None:
+    node, client, node_conn_id, _ = network.pair()
     node.transport.send(node_conn_id, FrameKind.REPLIES, tuple((request_id, bytes(MIB)) for request_id in range(20)))
-    node.transport.flush(wired.now)
-    (report,) = node.transport.poll(wired.now)[-1:]
+    node.transport.flush(network.now)
+    (report,) = node.transport.poll(network.now)[-1:]
     assert report.conn_id == node_conn_id and report.size >= 20 * MIB
-    wired.run_until(lambda: sum(map(len, client.payloads(FrameKind.REPLIES))) == 20)
+    network.run_until(lambda: sum(map(len, client.payloads(FrameKind.REPLIES))) == 20)
     assert node.events_of(SendBacklog)[-1].size == 0
 
 
@@ -187,37 +187,37 @@ def test_clients_get_file_descriptors_beyond_a_reserve(limit: int, clients: int)
 
 
 def test_connection_limit_refuses_clients_but_accepts_peers(
-    wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch
+    network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(transport, "descriptor_budget", lambda: DescriptorBudget(16))
     node, clients, surplus = (
-        wired.add_endpoint(node_hello(1)),
-        wired.add_endpoint(client_hello()),
-        wired.add_endpoint(client_hello()),
+        network.add_endpoint(node_hello(1)),
+        network.add_endpoint(client_hello()),
+        network.add_endpoint(client_hello()),
     )
     address = node.listen()
-    first, _ = (clients.transport.dial(1, address, wired.now) for _ in range(2))
-    wired.run_until(lambda: len(clients.connections()) == 2)
-    surplus.transport.dial(1, address, wired.now)
-    wired.run_until(lambda: surplus.events_of(Disconnected))
+    first, _ = (clients.transport.dial(1, address, network.now) for _ in range(2))
+    network.run_until(lambda: len(clients.connections()) == 2)
+    surplus.transport.dial(1, address, network.now)
+    network.run_until(lambda: surplus.events_of(Disconnected))
     assert surplus.transport.last_error.startswith("refused: node 1 has reached its limit of 2 client connections")
 
     host, _, port = address.rpartition(":")
     idle = [socket.create_connection((host, int(port))) for _ in range(3 * HANDSHAKES_MIN)]
-    peer = wired.add_endpoint(node_hello(2))
-    peer.transport.dial(1, address, wired.now)
-    wired.run_until(peer.connections)
+    peer = network.add_endpoint(node_hello(2))
+    peer.transport.dial(1, address, network.now)
+    network.run_until(peer.connections)
     assert len(node.transport._handshaking) <= HANDSHAKES_MIN
     for each in idle:
         each.close()
 
     clients.transport.disconnect(first)
-    wired.run_until(lambda: len(node.connections()) == 2)
-    surplus.transport.dial(1, address, wired.now)
-    wired.run_until(surplus.connections)
+    network.run_until(lambda: len(node.connections()) == 2)
+    surplus.transport.dial(1, address, network.now)
+    network.run_until(surplus.connections)
 
 
-def test_hanging_dials_do_not_accumulate(wired: LoopbackNetwork) -> None:
-    node = wired.add_endpoint(node_hello(1), resolve=lambda address, done: None)
-    conn_ids = [node.transport.dial(2, "unanswered:1", wired.now) for _ in range(10)]
+def test_hanging_dials_do_not_accumulate(network: LoopbackNetwork) -> None:
+    node = network.add_endpoint(node_hello(1), resolve=lambda address, done: None)
+    conn_ids = [node.transport.dial(2, "unanswered:1", network.now) for _ in range(10)]
     assert list(node.transport._handshaking) == [conn_ids[0], conn_ids[-1]]

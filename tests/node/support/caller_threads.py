@@ -1,4 +1,4 @@
-"""Threads that call a node under the blocking driver, with functions of the tests as flows."""
+"""Threads that call a node through the blocking driver, with plain functions in place of coroutines."""
 
 import threading
 from collections.abc import Callable
@@ -9,11 +9,11 @@ from argosy.node.base.coroutine import DoneCallback
 from argosy.node.drivers.blocking import BlockingDriver
 from tests.node.support.fake_node import FakeNode
 
-TIMEOUT_SECONDS = 60.0  # no test waits so long
+TIMEOUT_SECONDS = 60.0  # No test should wait this long.
 
 
 class BlockedCoroutine:
-    """A flow that ends when the test says so."""
+    """A fake coroutine that ends when the test calls `finish`."""
 
     def __init__(self, node: FakeNode) -> None:
         self.started = threading.Event()
@@ -31,7 +31,7 @@ class BlockedCoroutine:
 
 
 class FakeCoroutine:
-    """What the driver takes for a flow."""
+    """A function with the `close` method that the driver expects of a coroutine."""
 
     def __init__(self, begin: Callable[[DoneCallback], None]) -> None:
         self.begin = begin
@@ -60,20 +60,20 @@ class CallerThreads:
         return self.driver.run(self.coroutines[-1])  # type: ignore[arg-type]
 
     def was_closed(self, coroutine: Callable[[DoneCallback], None]) -> bool:
-        """Has the driver closed it?"""
+        """Return whether the driver has closed this coroutine."""
         return any(each.closed for each in self.coroutines if each.begin is coroutine)
 
     def call(self, body: bytes) -> bool:
         request_id = next(self.request_ids)
 
-        def flow(done: DoneCallback) -> None:
+        def submit(done: DoneCallback) -> None:
             self.node.callers[request_id] = done
             self.node.submit(request_id, body)
 
-        return bool(self.run(flow) == body)
+        return bool(self.run(submit) == body)
 
     def start_blocked(self) -> "BlockedCoroutine":
-        """A thread that leads and waits for the end of its flow."""
+        """Start a thread that becomes the combiner and waits for its coroutine to end."""
         blocked = BlockedCoroutine(self.node)
         self.in_thread(lambda: self.run(blocked))
         assert blocked.started.wait(TIMEOUT_SECONDS)
@@ -94,7 +94,7 @@ class CallerThreads:
     def join(self) -> None:
         for thread in self.threads:
             thread.join(TIMEOUT_SECONDS)
-            assert not thread.is_alive(), "a caller was forgotten"
+            assert not thread.is_alive(), "a caller was never woken"
 
     def close(self) -> None:
         self.driver.close()

@@ -113,22 +113,22 @@ def test_requests_do_not_wait_for_a_hanging_dial() -> None:
     ],
 )
 def test_transport_closes_a_silent_connection(
-    wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch, missed: int, unacknowledged: bool, closed: bool
+    network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch, missed: int, unacknowledged: bool, closed: bool
 ) -> None:
     monkeypatch.setattr(transport_module, "is_unacknowledged", lambda _: unacknowledged)
-    _, client, _, client_conn = wired.pair()
+    _, client, _, client_conn = network.pair()
     client.transport.send(client_conn, FrameKind.HEARTBEAT, missed)
-    wired.run_until_idle()
+    network.run_until_idle()
     assert bool(client.events_of(Disconnected)) == closed
     assert ("heartbeats" in client.transport.last_error) == closed
 
 
-def test_peer_that_does_not_read_still_acknowledges(wired: LoopbackNetwork) -> None:
-    node, client, node_conn, client_conn = wired.pair()
+def test_peer_that_does_not_read_still_acknowledges(network: LoopbackNetwork) -> None:
+    node, client, node_conn, client_conn = network.pair()
     client.transport.send(
         client_conn, FrameKind.REQUESTS, tuple((request_id, 2, 3, bytes(1 << 20)) for request_id in range(20))
     )
-    client.transport.flush(wired.now)
+    client.transport.flush(network.now)
     assert not is_unacknowledged(client.transport._connections[client_conn].socket)
     assert client.transport.send(client_conn, FrameKind.HEARTBEAT, SUSPECT_AFTER)
-    assert node.transport.poll(wired.now, 60.0) == [PartialFrame(node_conn)]
+    assert node.transport.poll(network.now, 60.0) == [PartialFrame(node_conn)]

@@ -31,92 +31,92 @@ def ours(certs: Path) -> TlsContexts:
     return TlsContexts(certs / "ours")
 
 
-def test_nodes_and_clients_exchange_frames_over_tls(wired: LoopbackNetwork, ours: TlsContexts, certs: Path) -> None:
-    first, second = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(node_hello(2), ours)
-    client = wired.add_endpoint(client_hello(), TlsContexts(certs / "ours", "client"))
+def test_nodes_and_clients_exchange_frames_over_tls(network: LoopbackNetwork, ours: TlsContexts, certs: Path) -> None:
+    first, second = network.add_endpoint(node_hello(1), ours), network.add_endpoint(node_hello(2), ours)
+    client = network.add_endpoint(client_hello(), TlsContexts(certs / "ours", "client"))
     address = first.transport.listen("0.0.0.0:0").replace("0.0.0.0", "127.0.0.1")
-    second.transport.dial(1, address, wired.now)
-    client_conn = client.transport.dial(1, address, wired.now)
-    wired.run_until(lambda: len(first.connections()) == 2 and second.connections() and client.connections())
+    second.transport.dial(1, address, network.now)
+    client_conn = client.transport.dial(1, address, network.now)
+    network.run_until(lambda: len(first.connections()) == 2 and second.connections() and client.connections())
     client.transport.send(client_conn, FrameKind.REQUESTS, ((1, 2, 3, b"x" * 3 * READ_BYTES_MAX),))
-    wired.run_until(lambda: first.events_of(Frame))
+    network.run_until(lambda: first.events_of(Frame))
     node_conn = first.events_of(Frame)[0].conn_id
     assert first.payloads(FrameKind.REQUESTS) == [((1, 2, 3, b"x" * 3 * READ_BYTES_MAX),)]
     first.transport.send(node_conn, FrameKind.REPLIES, ((1, b"y" * 5_000_000),))
-    wired.run_until(lambda: client.events_of(Frame))
+    network.run_until(lambda: client.events_of(Frame))
     assert client.payloads(FrameKind.REPLIES) == [((1, b"y" * 5_000_000),)]
     first.transport.disconnect(node_conn)
-    wired.run_until(lambda: client.events_of(Disconnected))
+    network.run_until(lambda: client.events_of(Disconnected))
     assert second.connections()
 
 
-def test_many_small_frames_keep_their_order(wired: LoopbackNetwork, ours: TlsContexts) -> None:
-    first, second = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(node_hello(2), ours)
-    conn_id = second.transport.dial(1, first.listen(), wired.now)
-    wired.run_until(second.connections)
+def test_many_small_frames_keep_their_order(network: LoopbackNetwork, ours: TlsContexts) -> None:
+    first, second = network.add_endpoint(node_hello(1), ours), network.add_endpoint(node_hello(2), ours)
+    conn_id = second.transport.dial(1, first.listen(), network.now)
+    network.run_until(second.connections)
     for number in range(200):
         second.transport.send(conn_id, FrameKind.RAFT, (raft_row(b"m" * number),))
         if number % 7 == 0:
-            second.transport.flush(wired.now)
-    wired.run_until(lambda: len(first.events_of(Frame)) == 200)
+            second.transport.flush(network.now)
+    network.run_until(lambda: len(first.events_of(Frame)) == 200)
     assert [len(payload[0][-1][0].body) for payload in first.payloads(FrameKind.RAFT)] == list(range(200))
 
 
-def test_client_certificate_cannot_dial_as_a_node(wired: LoopbackNetwork, ours: TlsContexts, certs: Path) -> None:
+def test_client_certificate_cannot_dial_as_a_node(network: LoopbackNetwork, ours: TlsContexts, certs: Path) -> None:
     node, impostor = (
-        wired.add_endpoint(node_hello(1), ours),
-        wired.add_endpoint(node_hello(2), TlsContexts(certs / "ours", "client")),
+        network.add_endpoint(node_hello(1), ours),
+        network.add_endpoint(node_hello(2), TlsContexts(certs / "ours", "client")),
     )
-    impostor.transport.dial(1, node.listen(), wired.now)
-    wired.run_until(lambda: impostor.events)
+    impostor.transport.dial(1, node.listen(), network.now)
+    network.run_until(lambda: impostor.events)
     assert impostor.transport.last_error == "refused: the certificate is not that of a node"
     assert not node.events
 
 
-def test_client_certificate_cannot_listen_as_a_node(wired: LoopbackNetwork, ours: TlsContexts, certs: Path) -> None:
+def test_client_certificate_cannot_listen_as_a_node(network: LoopbackNetwork, ours: TlsContexts, certs: Path) -> None:
     impostor, node = (
-        wired.add_endpoint(node_hello(1), TlsContexts(certs / "ours", "client")),
-        wired.add_endpoint(node_hello(2), ours),
+        network.add_endpoint(node_hello(1), TlsContexts(certs / "ours", "client")),
+        network.add_endpoint(node_hello(2), ours),
     )
-    node.transport.dial(1, impostor.listen(), wired.now)
-    wired.run_until(lambda: node.events)
+    node.transport.dial(1, impostor.listen(), network.now)
+    network.run_until(lambda: node.events)
     assert node.events == [Disconnected(-1, 1)]
     assert node.transport.last_error.startswith("TLS: ")
 
 
 @pytest.mark.parametrize("name", ["node", "client"])
 def test_certificate_of_another_authority_is_rejected(
-    wired: LoopbackNetwork, ours: TlsContexts, certs: Path, name: str
+    network: LoopbackNetwork, ours: TlsContexts, certs: Path, name: str
 ) -> None:
     node, foreign = (
-        wired.add_endpoint(node_hello(1), ours),
-        wired.add_endpoint(node_hello(2), TlsContexts(certs / "theirs", name)),
+        network.add_endpoint(node_hello(1), ours),
+        network.add_endpoint(node_hello(2), TlsContexts(certs / "theirs", name)),
     )
-    foreign.transport.dial(1, node.listen(), wired.now)
-    wired.run_until(lambda: foreign.events and node.logged)
+    foreign.transport.dial(1, node.listen(), network.now)
+    network.run_until(lambda: foreign.events and node.logged)
     assert foreign.events_of(Connected) == node.events_of(Connected) == []
 
 
 def test_rejected_peer_learns_the_problem_with_its_certificate(
-    wired: LoopbackNetwork, ours: TlsContexts, certs: Path
+    network: LoopbackNetwork, ours: TlsContexts, certs: Path
 ) -> None:
     old, mixed = certs / "old", certs / "mixed"
     create_certificate(certs / "ours-authority", old, days=0)
     create_certificate(certs / "theirs-authority", mixed)
     (mixed / "ca.crt").write_bytes((certs / "ours" / "ca.crt").read_bytes())
-    node = wired.add_endpoint(node_hello(1), ours)
+    node = network.add_endpoint(node_hello(1), ours)
     address = node.listen()
     for directory, message in (
         (old, "this side's certificate has expired; create a new one with `argosy cert`"),
         (mixed, "the peer does not trust the authority that signed this side's certificate"),
         (certs / "theirs", "cannot verify the peer's certificate"),
     ):
-        refused = wired.add_endpoint(node_hello(2), TlsContexts(directory))
-        refused.transport.dial(1, address, wired.now)
-        wired.run_until(lambda refused=refused: refused.events)
+        refused = network.add_endpoint(node_hello(2), TlsContexts(directory))
+        refused.transport.dial(1, address, network.now)
+        network.run_until(lambda refused=refused: refused.events)
         assert message in refused.transport.last_error
-    node.transport.dial(3, wired.add_endpoint(node_hello(3), TlsContexts(old)).listen(), wired.now)
-    wired.run_until(lambda: node.events)
+    node.transport.dial(3, network.add_endpoint(node_hello(3), TlsContexts(old)).listen(), network.now)
+    network.run_until(lambda: node.events)
     assert node.transport.last_error.endswith("certificate has expired; compare both sides with `argosy cert show`")
 
 
@@ -128,31 +128,31 @@ def test_other_alert_during_the_handshake_raises_malformed(ours: TlsContexts, al
         pipe.receive(b"\x15\x03\x03\x00\x02" + alert)
 
 
-def test_plaintext_on_a_tls_port_closes_only_that_connection(wired: LoopbackNetwork, ours: TlsContexts) -> None:
-    node, other = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(node_hello(2), ours)
+def test_plaintext_on_a_tls_port_closes_only_that_connection(network: LoopbackNetwork, ours: TlsContexts) -> None:
+    node, other = network.add_endpoint(node_hello(1), ours), network.add_endpoint(node_hello(2), ours)
     address = node.listen()
-    other.transport.dial(1, address, wired.now)
-    wired.run_until(node.connections)
+    other.transport.dial(1, address, network.now)
+    network.run_until(node.connections)
     with socket.socket() as raw_socket:
         host, port = address.split(":")
         raw_socket.connect((host, int(port)))
         raw_socket.sendall(encode_frame(FrameKind.HELLO, encode_hello(client_hello())))
-        wired.run_until(lambda: node.logged)
+        network.run_until(lambda: node.logged)
     assert node.connections()
 
 
-def test_tls_dial_to_a_plaintext_port_fails(wired: LoopbackNetwork, ours: TlsContexts) -> None:
-    plain, other = wired.add_endpoint(node_hello(1)), wired.add_endpoint(node_hello(2), ours)
-    other.transport.dial(1, plain.listen(), wired.now)
-    wired.run_until(lambda: other.events)
+def test_tls_dial_to_a_plaintext_port_fails(network: LoopbackNetwork, ours: TlsContexts) -> None:
+    plain, other = network.add_endpoint(node_hello(1)), network.add_endpoint(node_hello(2), ours)
+    other.transport.dial(1, plain.listen(), network.now)
+    network.run_until(lambda: other.events)
     assert other.events == [Disconnected(-1, 1)]
     assert not plain.events
 
 
-def test_plaintext_client_learns_nothing_from_a_tls_port(wired: LoopbackNetwork, ours: TlsContexts) -> None:
-    node, plain = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(client_hello())
-    plain.transport.dial(1, node.listen(), wired.now)
-    wired.run_until(lambda: plain.events)
+def test_plaintext_client_learns_nothing_from_a_tls_port(network: LoopbackNetwork, ours: TlsContexts) -> None:
+    node, plain = network.add_endpoint(node_hello(1), ours), network.add_endpoint(client_hello())
+    plain.transport.dial(1, node.listen(), network.now)
+    network.run_until(lambda: plain.events)
     assert plain.events == [Disconnected(-1, 1)]
 
 
@@ -217,7 +217,7 @@ def test_directory_accepts_certificates_only_from_trusted_authorities(certs: Pat
 
 @pytest.mark.parametrize("newer_first", [False, True])
 def test_authority_can_be_rotated_while_both_are_trusted(
-    wired: LoopbackNetwork, certs: Path, newer_first: bool
+    network: LoopbackNetwork, certs: Path, newer_first: bool
 ) -> None:
     authorities = ["theirs", "ours"] if newer_first else ["ours", "theirs"]
     trusted = b"".join((certs / f"{name}-authority" / "ca.crt").read_bytes() for name in authorities)
@@ -226,10 +226,10 @@ def test_authority_can_be_rotated_while_both_are_trusted(
         directory = certs / f"{name}-both-{newer_first}"
         create_certificate(certs / f"{name}-authority", directory)
         (directory / "ca.crt").write_bytes(trusted)
-        endpoints.append(wired.add_endpoint(node_hello(node), TlsContexts(directory)))
+        endpoints.append(network.add_endpoint(node_hello(node), TlsContexts(directory)))
         assert [each.file for each in read_certificates(directory)] == ["ca.crt", "ca.crt", "node.crt"]
-    endpoints[0].transport.dial(2, endpoints[1].listen(), wired.now)
-    wired.run_until(lambda: endpoints[0].events)
+    endpoints[0].transport.dial(2, endpoints[1].listen(), network.now)
+    network.run_until(lambda: endpoints[0].events)
     assert endpoints[0].connections(), endpoints[0].transport.last_error
 
 
@@ -240,7 +240,7 @@ def test_unwritable_certificate_path_is_reported(certs: Path) -> None:
         create_certificate(certs / "ours-authority", certs / "ours", "no/such")
 
 
-def test_listening_on_all_interfaces_requires_tls(wired: LoopbackNetwork, ours: TlsContexts) -> None:
-    assert wired.add_endpoint(node_hello(1), ours).transport.listen("0.0.0.0:0").startswith("0.0.0.0:")
+def test_listening_on_all_interfaces_requires_tls(network: LoopbackNetwork, ours: TlsContexts) -> None:
+    assert network.add_endpoint(node_hello(1), ours).transport.listen("0.0.0.0:0").startswith("0.0.0.0:")
     with pytest.raises(AddressError, match="other machines"):
-        wired.add_endpoint(node_hello(1)).transport.listen("0.0.0.0:0")
+        network.add_endpoint(node_hello(1)).transport.listen("0.0.0.0:0")

@@ -16,37 +16,37 @@ from argosy.node.transport.handshake import ALREADY_CONNECTED_MESSAGE, encode_he
 from tests.node.support.loopback import LoopbackEndpoint, LoopbackNetwork, client_hello, node_hello, raft_row
 
 
-def test_client_sends_requests_and_receives_replies(wired: LoopbackNetwork) -> None:
-    node, client, node_conn, client_conn = wired.pair()
+def test_client_sends_requests_and_receives_replies(network: LoopbackNetwork) -> None:
+    node, client, node_conn, client_conn = network.pair()
     assert client.events_of(Connected) == [Connected(client_conn, node_hello(1))]
     assert node.events_of(Connected) == [Connected(node_conn, replace(client_hello(), expected_node=1))]
     assert client.transport.send(client_conn, FrameKind.REQUESTS, ((1, 2, 3, b"x"),))
     assert client.transport.send(client_conn, FrameKind.REQUESTS, ((2, 2, 3, b"y"),))
-    wired.run_until(lambda: len(node.events_of(Frame)) == 2)
+    network.run_until(lambda: len(node.events_of(Frame)) == 2)
     assert node.payloads(FrameKind.REQUESTS) == [((1, 2, 3, b"x"),), ((2, 2, 3, b"y"),)]
     assert node.transport.send(node_conn, FrameKind.REPLIES, ((1, b"X"), (2, b"Y")))
-    wired.run_until(lambda: client.events_of(Frame))
+    network.run_until(lambda: client.events_of(Frame))
     assert client.events[-1] == Frame(client_conn, FrameKind.REPLIES, ((1, b"X"), (2, b"Y")))
 
 
-def test_frames_directly_after_the_welcome_are_delivered(wired: LoopbackNetwork) -> None:
-    client = wired.add_endpoint(client_hello())
+def test_frames_directly_after_the_welcome_are_delivered(network: LoopbackNetwork) -> None:
+    client = network.add_endpoint(client_hello())
     early = encode_frame(FrameKind.REPLIES, ((1, b"early"),))
     with socket.create_server(("127.0.0.1", 0)) as server:
-        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", wired.now)
+        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", network.now)
         accepted, _ = server.accept()
         with accepted:
             accepted.sendall(encode_frame(FrameKind.WELCOME, encode_hello(node_hello(1))) + early + early[:7])
-            wired.run_until(lambda: client.events_of(Frame))
+            network.run_until(lambda: client.events_of(Frame))
             accepted.sendall(early[7:])
-            wired.run_until(lambda: len(client.events_of(Frame)) == 2)
+            network.run_until(lambda: len(client.events_of(Frame)) == 2)
     assert [type(each) for each in client.events] == [Connected, Frame, Frame]
 
 
-def test_closed_connection_is_reported_on_both_sides(wired: LoopbackNetwork) -> None:
-    node, client, node_conn, client_conn = wired.pair()
+def test_closed_connection_is_reported_on_both_sides(network: LoopbackNetwork) -> None:
+    node, client, node_conn, client_conn = network.pair()
     node.transport.disconnect(node_conn)
-    wired.run_until(lambda: client.events_of(Disconnected))
+    network.run_until(lambda: client.events_of(Disconnected))
     assert node.events[-1] == Disconnected(node_conn, 0)
     assert client.events[-1] == Disconnected(client_conn, 1)
     assert not client.transport.send(client_conn, FrameKind.REQUESTS, ())
@@ -54,75 +54,75 @@ def test_closed_connection_is_reported_on_both_sides(wired: LoopbackNetwork) -> 
     node.transport.disconnect(node_conn)
 
 
-def test_dial_to_a_closed_port_is_reported(wired: LoopbackNetwork) -> None:
-    client = wired.add_endpoint(client_hello())
+def test_dial_to_a_closed_port_is_reported(network: LoopbackNetwork) -> None:
+    client = network.add_endpoint(client_hello())
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
-    client.transport.dial(3, f"127.0.0.1:{port}", wired.now)
-    wired.run_until(lambda: client.events)
+    client.transport.dial(3, f"127.0.0.1:{port}", network.now)
+    network.run_until(lambda: client.events)
     assert client.events == [Disconnected(-1, 3)]
     assert client.transport.last_error == "Connection refused"
 
 
-def test_every_address_of_a_hostname_is_tried(wired: LoopbackNetwork) -> None:
-    node = wired.add_endpoint(node_hello(1))
+def test_every_address_of_a_hostname_is_tried(network: LoopbackNetwork) -> None:
+    node = network.add_endpoint(node_hello(1))
     port = int(node.listen().split(":")[1])
     with socket.create_server(("127.0.0.1", 0)) as listener:
         closed = listener.getsockname()[1]
     addresses = [(socket.AF_INET, ("127.0.0.1", closed)), (socket.AF_INET, ("127.0.0.1", port))]
-    client = wired.add_endpoint(client_hello(), resolve=lambda address, done: done(addresses))
-    client.transport.dial(1, "somewhere:1", wired.now)
-    wired.run_until(client.connections)
+    client = network.add_endpoint(client_hello(), resolve=lambda address, done: done(addresses))
+    client.transport.dial(1, "somewhere:1", network.now)
+    network.run_until(client.connections)
 
 
-def test_dial_skips_silent_and_foreign_addresses_of_a_hostname(wired: LoopbackNetwork) -> None:
-    foreign, node = wired.add_endpoint(node_hello(9, cluster=b"d")), wired.add_endpoint(node_hello(1))
+def test_dial_skips_silent_and_foreign_addresses_of_a_hostname(network: LoopbackNetwork) -> None:
+    foreign, node = network.add_endpoint(node_hello(9, cluster=b"d")), network.add_endpoint(node_hello(1))
     with socket.create_server(("127.0.0.1", 0)) as silent:
         ports = [silent.getsockname()[1], *(int(each.listen().split(":")[1]) for each in (foreign, node))]
         addresses = [(socket.AF_INET, ("127.0.0.1", port)) for port in ports]
-        client = wired.add_endpoint(client_hello(b"c"), resolve=lambda address, done: done(addresses))
-        conn_id = client.transport.dial(1, "somewhere:1", wired.now)
-        wired.run_until_idle()
-        assert client.transport.wake_at == wired.now + HANDSHAKE_TIMEOUT_SECONDS / 3
-        wired.now = client.transport.wake_at
-        wired.run_until(lambda: client.events)
+        client = network.add_endpoint(client_hello(b"c"), resolve=lambda address, done: done(addresses))
+        conn_id = client.transport.dial(1, "somewhere:1", network.now)
+        network.run_until_idle()
+        assert client.transport.wake_at == network.now + HANDSHAKE_TIMEOUT_SECONDS / 3
+        network.now = client.transport.wake_at
+        network.run_until(lambda: client.events)
     assert client.events == [Connected(conn_id, node_hello(1))]
 
 
-def test_other_addresses_are_not_tried_when_already_connected(wired: LoopbackNetwork) -> None:
+def test_other_addresses_are_not_tried_when_already_connected(network: LoopbackNetwork) -> None:
     second, first = (
-        wired.add_endpoint(node_hello(2), resolve=lambda address, done: done(addresses)),
-        wired.add_endpoint(node_hello(1)),
+        network.add_endpoint(node_hello(2), resolve=lambda address, done: done(addresses)),
+        network.add_endpoint(node_hello(1)),
     )
     addresses = [(socket.AF_INET, ("127.0.0.1", int(first.listen().split(":")[1])))] * 2
-    first.transport.dial(2, second.listen(), wired.now)
-    wired.run_until(second.connections)
-    second.transport.dial(1, "somewhere:1", wired.now)
-    wired.run_until_idle()
+    first.transport.dial(2, second.listen(), network.now)
+    network.run_until(second.connections)
+    second.transport.dial(1, "somewhere:1", network.now)
+    network.run_until_idle()
     assert [fields["why"] for _, fields in first.logged] == [ALREADY_CONNECTED_MESSAGE]
     assert second.connections() and not second.events_of(Disconnected)
 
 
-def test_unresolvable_hostname_is_reported(wired: LoopbackNetwork) -> None:
-    client = wired.add_endpoint(
+def test_unresolvable_hostname_is_reported(network: LoopbackNetwork) -> None:
+    client = network.add_endpoint(
         client_hello(), resolve=lambda address, done: done(f"cannot resolve {address!r}: no such name")
     )
-    client.transport.dial(4, "nowhere.invalid:1", wired.now)
+    client.transport.dial(4, "nowhere.invalid:1", network.now)
     assert client.transport.wake_at == 0.0
-    wired.run_until(lambda: client.events)
+    network.run_until(lambda: client.events)
     assert client.events == [Disconnected(-1, 4)]
     assert client.transport.last_error == "cannot resolve 'nowhere.invalid:1': no such name"
 
 
-def test_hostname_resolved_after_the_timeout_is_not_dialed(wired: LoopbackNetwork) -> None:
+def test_hostname_resolved_after_the_timeout_is_not_dialed(network: LoopbackNetwork) -> None:
     callbacks = []
-    client = wired.add_endpoint(client_hello(), resolve=lambda address, done: callbacks.append(done))
-    client.transport.dial(4, "slow:1", wired.now)
-    wired.now += HANDSHAKE_TIMEOUT_SECONDS
-    wired.run_until(lambda: client.events)
-    node = wired.add_endpoint(node_hello(4))
+    client = network.add_endpoint(client_hello(), resolve=lambda address, done: callbacks.append(done))
+    client.transport.dial(4, "slow:1", network.now)
+    network.now += HANDSHAKE_TIMEOUT_SECONDS
+    network.run_until(lambda: client.events)
+    node = network.add_endpoint(node_hello(4))
     callbacks[0]([(socket.AF_INET, ("127.0.0.1", int(node.listen().split(":")[1])))])
-    wired.run_until_idle()
+    network.run_until_idle()
     assert node.events == []
     assert client.events == [Disconnected(-1, 4)]
 
@@ -143,11 +143,11 @@ def test_hostname_resolved_after_the_timeout_is_not_dialed(wired: LoopbackNetwor
     ],
 )
 def test_invalid_peer_is_refused_with_a_reason(
-    wired: LoopbackNetwork, own: Hello, theirs: Hello, expected_node: int, reason: str
+    network: LoopbackNetwork, own: Hello, theirs: Hello, expected_node: int, reason: str
 ) -> None:
-    node, other = wired.add_endpoint(own), wired.add_endpoint(theirs)
-    other.transport.dial(expected_node, node.listen(), wired.now)
-    wired.run_until(lambda: other.events)
+    node, other = network.add_endpoint(own), network.add_endpoint(theirs)
+    other.transport.dial(expected_node, node.listen(), network.now)
+    network.run_until(lambda: other.events)
     assert other.events == [Disconnected(-1, expected_node)]
     assert other.transport.last_error.startswith(f"refused: {reason}")
     assert node.events == []
@@ -161,38 +161,38 @@ def test_invalid_peer_is_refused_with_a_reason(
         (client_hello(), "the peer is not a node"),
     ],
 )
-def test_dialer_rejects_an_unexpected_peer(wired: LoopbackNetwork, welcome: Hello, reason: str) -> None:
-    client = wired.add_endpoint(client_hello(b"c"))
+def test_dialer_rejects_an_unexpected_peer(network: LoopbackNetwork, welcome: Hello, reason: str) -> None:
+    client = network.add_endpoint(client_hello(b"c"))
     with socket.create_server(("127.0.0.1", 0)) as server:
-        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", wired.now)
+        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", network.now)
         accepted, _ = server.accept()
         with accepted:
             accepted.sendall(encode_frame(FrameKind.WELCOME, encode_hello(welcome)))
-            wired.run_until(lambda: client.events)
+            network.run_until(lambda: client.events)
     assert client.events == [Disconnected(-1, 1)]
     assert client.transport.last_error == reason
 
 
-def both_dial(wired: LoopbackNetwork) -> tuple[LoopbackEndpoint, LoopbackEndpoint]:
-    first, second = wired.add_endpoint(node_hello(1)), wired.add_endpoint(node_hello(2))
+def both_dial(network: LoopbackNetwork) -> tuple[LoopbackEndpoint, LoopbackEndpoint]:
+    first, second = network.add_endpoint(node_hello(1)), network.add_endpoint(node_hello(2))
     addresses = first.listen(), second.listen()
-    first.transport.dial(2, addresses[1], wired.now)
-    second.transport.dial(1, addresses[0], wired.now)
+    first.transport.dial(2, addresses[1], network.now)
+    second.transport.dial(1, addresses[0], network.now)
     return first, second
 
 
 @pytest.mark.skipif(
     not hasattr(socket, "TCP_CONGESTION"), reason="only Linux lets a socket choose its congestion control"
 )
-def test_loopback_connections_use_reno_to_avoid_pacing(wired: LoopbackNetwork) -> None:
-    for endpoint in wired.pair()[:2]:
+def test_loopback_connections_use_reno_to_avoid_pacing(network: LoopbackNetwork) -> None:
+    for endpoint in network.pair()[:2]:
         (conn,) = endpoint.transport._connections.values()
         assert conn.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, 16).startswith(b"reno")
 
 
-def test_simultaneous_dials_leave_one_connection(wired: LoopbackNetwork) -> None:
-    first, second = both_dial(wired)
-    wired.run_until_idle()
+def test_simultaneous_dials_leave_one_connection(network: LoopbackNetwork) -> None:
+    first, second = both_dial(network)
+    network.run_until_idle()
     assert list(first.connections().values()) == [2]
     assert list(second.connections().values()) == [1]
     ours, theirs = next(iter(first.connections())), next(iter(second.connections()))
@@ -202,61 +202,61 @@ def test_simultaneous_dials_leave_one_connection(wired: LoopbackNetwork) -> None
     assert len(first.transport._connections) == len(second.transport._connections) == 1
     assert Disconnected(-1, 1) not in second.events, "a failed dial must not be reported while the nodes are connected"
     first.transport.send(ours, FrameKind.RAFT, (raft_row(b"m"),))
-    wired.run_until(lambda: second.events_of(Frame))
+    network.run_until(lambda: second.events_of(Frame))
 
 
-def test_second_connection_between_two_nodes_replaces_the_first(wired: LoopbackNetwork) -> None:
-    first, second = wired.add_endpoint(node_hello(1)), wired.add_endpoint(node_hello(2))
+def test_second_connection_between_two_nodes_replaces_the_first(network: LoopbackNetwork) -> None:
+    first, second = network.add_endpoint(node_hello(1)), network.add_endpoint(node_hello(2))
     address = first.listen()
-    old = second.transport.dial(1, address, wired.now)
-    wired.run_until(first.connections)
-    wired.now += 60
-    new = second.transport.dial(1, address, wired.now)
-    wired.run_until(lambda: len(first.events_of(Connected)) == 2)
-    wired.run_until_idle()
+    old = second.transport.dial(1, address, network.now)
+    network.run_until(first.connections)
+    network.now += 60
+    new = second.transport.dial(1, address, network.now)
+    network.run_until(lambda: len(first.events_of(Connected)) == 2)
+    network.run_until_idle()
     assert list(first.connections().values()) == [2]
     assert second.connections() == {new: 1}
     assert Disconnected(old, 1) in second.events
 
 
-def test_misdirected_dial_does_not_close_existing_connections(wired: LoopbackNetwork) -> None:
-    first, third = wired.add_endpoint(node_hello(1)), wired.add_endpoint(node_hello(3))
+def test_misdirected_dial_does_not_close_existing_connections(network: LoopbackNetwork) -> None:
+    first, third = network.add_endpoint(node_hello(1)), network.add_endpoint(node_hello(3))
     address = third.listen()
-    conn_id = first.transport.dial(3, address, wired.now)
-    wired.run_until(first.connections)
-    first.transport.dial(2, address, wired.now)
-    wired.run_until(lambda: Disconnected(-1, 2) in first.events)
-    wired.run_until_idle()
+    conn_id = first.transport.dial(3, address, network.now)
+    network.run_until(first.connections)
+    first.transport.dial(2, address, network.now)
+    network.run_until(lambda: Disconnected(-1, 2) in first.events)
+    network.run_until_idle()
     assert first.transport.last_error == "refused: node 3 answered where node 2 was expected"
     assert first.connections() == {conn_id: 3}
     assert list(third.connections().values()) == [1]
 
 
-def test_nodes_that_swapped_addresses_find_each_other(wired: LoopbackNetwork) -> None:
-    endpoints = [wired.add_endpoint(node_hello(node)) for node in (1, 2, 3)]
+def test_nodes_that_swapped_addresses_find_each_other(network: LoopbackNetwork) -> None:
+    endpoints = [network.add_endpoint(node_hello(node)) for node in (1, 2, 3)]
     addresses = [endpoint.listen() for endpoint in endpoints]
     for endpoint, address in zip(endpoints, addresses, strict=True):
         endpoint.hello = replace(endpoint.hello, address=address)
     for endpoint, (node, address) in product(endpoints, enumerate((addresses[2], addresses[0], addresses[1]), 1)):
         if node != endpoint.hello.node:
-            endpoint.transport.dial(node, address, wired.now)
-    wired.run_until(lambda: all(len(set(endpoint.connections().values())) == 2 for endpoint in endpoints))
+            endpoint.transport.dial(node, address, network.now)
+    network.run_until(lambda: all(len(set(endpoint.connections().values())) == 2 for endpoint in endpoints))
 
 
-def test_restarted_node_replaces_its_old_connection_immediately(wired: LoopbackNetwork) -> None:
-    first, second = wired.add_endpoint(node_hello(1)), wired.add_endpoint(node_hello(2))
+def test_restarted_node_replaces_its_old_connection_immediately(network: LoopbackNetwork) -> None:
+    first, second = network.add_endpoint(node_hello(1)), network.add_endpoint(node_hello(2))
     address = first.listen()
-    second.transport.dial(1, address, wired.now)
-    wired.run_until(first.connections)
-    restarted = wired.add_endpoint(node_hello(2, incarnation=2))
-    restarted.transport.dial(1, address, wired.now)
-    wired.run_until(restarted.connections)
-    wired.run_until_idle()
+    second.transport.dial(1, address, network.now)
+    network.run_until(first.connections)
+    restarted = network.add_endpoint(node_hello(2, incarnation=2))
+    restarted.transport.dial(1, address, network.now)
+    network.run_until(restarted.connections)
+    network.run_until_idle()
     assert list(first.connections().values()) == [2]
     assert not second.connections()
-    late = wired.add_endpoint(node_hello(2, incarnation=1))
-    late.transport.dial(1, address, wired.now)
-    wired.run_until(lambda: late.events)
+    late = network.add_endpoint(node_hello(2, incarnation=1))
+    late.transport.dial(1, address, network.now)
+    network.run_until(lambda: late.events)
     assert late.transport.last_error == f"refused: {ALREADY_CONNECTED_MESSAGE}"
 
 
@@ -280,54 +280,54 @@ def test_choice_between_old_and_new_connection(
     assert prefer_new_connection(own, other, old, new, seconds) == new_wins
 
 
-def test_bytes_beyond_the_socket_buffer_follow_in_order(wired: LoopbackNetwork) -> None:
-    node, client, node_conn, _ = wired.pair()
+def test_bytes_beyond_the_socket_buffer_follow_in_order(network: LoopbackNetwork) -> None:
+    node, client, node_conn, _ = network.pair()
     rows = [((request_id, bytes([request_id]) * 300_000),) for request_id in range(30)]
     for row in rows:
         assert node.transport.send(node_conn, FrameKind.REPLIES, row)
-        node.transport.flush(wired.now)
+        node.transport.flush(network.now)
     assert node.transport._connections[node_conn].write_events
-    wired.run_until(lambda: len(client.events_of(Frame)) == 30)
+    network.run_until(lambda: len(client.events_of(Frame)) == 30)
     assert client.payloads(FrameKind.REPLIES) == rows
-    wired.run_until_idle()
+    network.run_until_idle()
     assert not node.transport._connections[node_conn].write_events
 
 
-def test_full_outbox_drops_only_raft_frames(wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_full_outbox_drops_only_raft_frames(network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "OUTBOX_BYTES_MAX", 1 << 20)
-    first, second = both_dial(wired)
-    wired.run_until_idle()
+    first, second = both_dial(network)
+    network.run_until_idle()
     ours = next(iter(first.connections()))
     rows = tuple((request_id, bytes([request_id]) * (1 << 20)) for request_id in range(20))
     assert first.transport.send(ours, FrameKind.REPLIES, rows)
-    first.transport.flush(wired.now)
+    first.transport.flush(network.now)
     assert first.transport.send(ours, FrameKind.SUPPORT, (b"s",))
     assert not first.transport.send(ours, FrameKind.RAFT, (raft_row(b"lost"),))
     assert first.transport.send(ours, FrameKind.REPLIES, rows[:1])
-    wired.run_until(lambda: second.payloads(FrameKind.REPLIES)[-1:] == [rows[:1]])
+    network.run_until(lambda: second.payloads(FrameKind.REPLIES)[-1:] == [rows[:1]])
     assert sum(second.payloads(FrameKind.REPLIES), ()) == rows + rows[:1]
     assert second.payloads(FrameKind.SUPPORT) == [(b"s",)]
     assert first.transport.send(ours, FrameKind.RAFT, (raft_row(b"m"),))
-    wired.run_until(lambda: second.payloads(FrameKind.RAFT))
+    network.run_until(lambda: second.payloads(FrameKind.RAFT))
     assert second.payloads(FrameKind.RAFT) == [(raft_row(b"m"),)]
 
 
-def test_burst_after_idle_period_is_not_a_send_stall(wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_burst_after_idle_period_is_not_a_send_stall(network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "OUTBOX_BYTES_MAX", 1 << 20)
-    _, client, _, client_conn = wired.pair()
-    wired.now += 60
+    _, client, _, client_conn = network.pair()
+    network.now += 60
     client.transport.send(
         client_conn, FrameKind.REQUESTS, tuple((request_id, 2, 3, bytes(1 << 20)) for request_id in range(20))
     )
-    client.transport.flush(wired.now)
-    assert {type(event) for event in client.transport.poll(wired.now)} == {SendBacklog}
+    client.transport.flush(network.now)
+    assert {type(event) for event in client.transport.poll(network.now)} == {SendBacklog}
     assert client.transport.send(client_conn, FrameKind.REQUESTS, ((20, 2, 3, b"x"),))
 
 
-def test_oversized_reply_closes_only_the_connection(wired: LoopbackNetwork) -> None:
-    node, client, node_conn, client_conn = wired.pair()
+def test_oversized_reply_closes_only_the_connection(network: LoopbackNetwork) -> None:
+    node, client, node_conn, client_conn = network.pair()
     assert not node.transport.send(node_conn, FrameKind.REPLIES, ((1, b"x" * FRAME_BYTES_MAX),))
-    wired.run_until(lambda: client.events_of(Disconnected))
+    network.run_until(lambda: client.events_of(Disconnected))
     assert client.events[-1] == Disconnected(client_conn, 1)
 
 
@@ -346,56 +346,56 @@ def test_oversized_reply_closes_only_the_connection(wired: LoopbackNetwork) -> N
     ],
 )
 def test_invalid_or_public_listen_address_is_rejected(
-    wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch, address: str, reason: str
+    network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch, address: str, reason: str
 ) -> None:
     # With this flag, a hostname fails to resolve without a DNS query.
     monkeypatch.setattr(socket, "getaddrinfo", partial(socket.getaddrinfo, flags=socket.AI_NUMERICHOST))
-    endpoint = wired.add_endpoint(node_hello(1))
+    endpoint = network.add_endpoint(node_hello(1))
     with pytest.raises(AddressError) as raised:
         endpoint.transport.listen(address)
     assert reason in str(raised.value)
 
 
-def test_port_in_use_is_reported(wired: LoopbackNetwork) -> None:
-    address = wired.add_endpoint(node_hello(1)).listen()
+def test_port_in_use_is_reported(network: LoopbackNetwork) -> None:
+    address = network.add_endpoint(node_hello(1)).listen()
     with pytest.raises(AddressError, match=f"cannot listen at {address}: Address already in use"):
-        wired.add_endpoint(node_hello(2)).transport.listen(address)
+        network.add_endpoint(node_hello(2)).transport.listen(address)
 
 
-def test_insecure_mode_allows_listening_on_all_interfaces(wired: LoopbackNetwork) -> None:
-    endpoint = wired.add_endpoint(node_hello(1))
+def test_insecure_mode_allows_listening_on_all_interfaces(network: LoopbackNetwork) -> None:
+    endpoint = network.add_endpoint(node_hello(1))
     assert endpoint.transport.listen("0.0.0.0:0", insecure=True).startswith("0.0.0.0:")
 
 
-def test_refusal_without_a_reason_is_still_a_refusal(wired: LoopbackNetwork) -> None:
-    client = wired.add_endpoint(client_hello())
+def test_refusal_without_a_reason_is_still_a_refusal(network: LoopbackNetwork) -> None:
+    client = network.add_endpoint(client_hello())
     with socket.create_server(("127.0.0.1", 0)) as server:
-        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", wired.now)
+        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", network.now)
         accepted, _ = server.accept()
         with accepted:
             accepted.sendall(encode_frame(FrameKind.REFUSED, (1, 2)))
-            wired.run_until(lambda: client.events)
+            network.run_until(lambda: client.events)
     assert client.transport.last_error == "refused"
 
 
-def test_disconnect_all_closes_connections_and_the_listener(wired: LoopbackNetwork) -> None:
-    node, client, _, client_conn = wired.pair()
+def test_disconnect_all_closes_connections_and_the_listener(network: LoopbackNetwork) -> None:
+    node, client, _, client_conn = network.pair()
     address = node.transport._listener.address  # type: ignore[union-attr]
     node.transport.disconnect_all()
-    wired.run_until(lambda: client.events_of(Disconnected))
+    network.run_until(lambda: client.events_of(Disconnected))
     assert client.events[-1] == Disconnected(client_conn, 1)
-    client.transport.dial(1, address, wired.now)
-    wired.run_until(lambda: client.events[-1] == Disconnected(-1, 1))
+    client.transport.dial(1, address, network.now)
+    network.run_until(lambda: client.events[-1] == Disconnected(-1, 1))
     assert client.transport.last_error == "Connection refused"
 
 
-def test_close_succeeds_with_pending_sends_and_dials(wired: LoopbackNetwork) -> None:
-    _, client, _, client_conn = wired.pair()
+def test_close_succeeds_with_pending_sends_and_dials(network: LoopbackNetwork) -> None:
+    _, client, _, client_conn = network.pair()
     client.transport.send(client_conn, FrameKind.REQUESTS, ((1, 1, 1, b""),))
-    client.transport.dial(2, wired.add_endpoint(node_hello(2)).listen(), wired.now)
+    client.transport.dial(2, network.add_endpoint(node_hello(2)).listen(), network.now)
     client.transport.disconnect(client_conn)
     client.transport.close()
-    wired.endpoints.remove(client)
+    network.endpoints.remove(client)
 
 
 def test_connection_with_nothing_to_send_does_not_use_its_socket() -> None:

@@ -46,67 +46,73 @@ GARBAGE = [
 
 @pytest.mark.parametrize("garbage", GARBAGE)
 def test_garbage_closes_only_its_own_connection(
-    wired: LoopbackNetwork, raw_socket: socket.socket, garbage: bytes
+    network: LoopbackNetwork, raw_socket: socket.socket, garbage: bytes
 ) -> None:
-    node, client, node_conn, client_conn = wired.pair()
+    node, client, node_conn, client_conn = network.pair()
     connect_to(raw_socket, node.transport._listener.address if node.transport._listener else "")
     raw_socket.sendall(garbage)
-    wired.run_until(lambda: node.logged)
+    network.run_until(lambda: node.logged)
     assert node.connections() == {node_conn: 0}
     client.transport.send(client_conn, FrameKind.REQUESTS, ((1, 2, 3, b"x"),))
-    wired.run_until(lambda: node.payloads(FrameKind.REQUESTS) == [((1, 2, 3, b"x"),)])
+    network.run_until(lambda: node.payloads(FrameKind.REQUESTS) == [((1, 2, 3, b"x"),)])
     assert node.logged[-1][0] == "link closed"
 
 
-def test_protocol_version_mismatch_is_reported_to_both_sides(wired: LoopbackNetwork, raw_socket: socket.socket) -> None:
+def test_protocol_version_mismatch_is_reported_to_both_sides(
+    network: LoopbackNetwork, raw_socket: socket.socket
+) -> None:
     """Without a reason for the disconnect, an operator would suspect the certificates."""
-    node, client = wired.add_endpoint(node_hello(1)), wired.add_endpoint(client_hello())
+    node, client = network.add_endpoint(node_hello(1)), network.add_endpoint(client_hello())
     connect_to(raw_socket, node.listen())
     raw_socket.sendall(HEADER.pack(VERSION ^ 1, FrameKind.HELLO, 1, 0) + b"\x01")
-    wired.run_until(lambda: node.logged)
+    network.run_until(lambda: node.logged)
     response = raw_socket.recv(4096)
     assert response[0] == VERSION, "every version must be able to read the first byte of a frame"
     with socket.create_server(("127.0.0.1", 0)) as server:
-        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", wired.now)
+        client.transport.dial(1, f"127.0.0.1:{server.getsockname()[1]}", network.now)
         accepted, _ = server.accept()
         with accepted:
             accepted.sendall(bytes([VERSION ^ 1]) + response[1:])
-            wired.run_until(lambda: client.events)
+            network.run_until(lambda: client.events)
     assert client.transport.last_error.startswith("the peer runs another version of Argosy")
 
 
-def test_silent_peer_is_closed_after_the_handshake_timeout(wired: LoopbackNetwork, raw_socket: socket.socket) -> None:
-    node = wired.add_endpoint(node_hello(1))
+def test_silent_peer_is_closed_after_the_handshake_timeout(network: LoopbackNetwork, raw_socket: socket.socket) -> None:
+    node = network.add_endpoint(node_hello(1))
     connect_to(raw_socket, node.listen())
-    wired.run_until(lambda: node.transport._connections)
-    assert node.transport.wake_at == wired.now + HANDSHAKE_TIMEOUT_SECONDS
-    wired.now += HANDSHAKE_TIMEOUT_SECONDS - 0.1
-    wired.poll()
+    network.run_until(lambda: node.transport._connections)
+    assert node.transport.wake_at == network.now + HANDSHAKE_TIMEOUT_SECONDS
+    network.now += HANDSHAKE_TIMEOUT_SECONDS - 0.1
+    network.poll()
     assert len(node.transport._connections) == 1
-    wired.now += 0.1
-    wired.poll()
+    network.now += 0.1
+    network.poll()
     assert raw_socket.recv(1) == b""
     assert node.events == [], "a connection that was never reported must not be reported as closed"
 
 
-def test_too_many_pending_handshakes_evict_the_oldest(wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_too_many_pending_handshakes_evict_the_oldest(
+    network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(descriptor_limits, "PENDING_HANDSHAKES_MAX", 3)
-    node, client, _, _ = wired.pair()
+    node, client, _, _ = network.pair()
     assert node.transport._listener is not None
     pending = []
     for count in range(1, 6):
         pending.append(socket.socket())
         connect_to(pending[-1], node.transport._listener.address)
-        wired.run_until(lambda count=count: node.transport._last_conn_id == 1 + count)
+        network.run_until(lambda count=count: node.transport._last_conn_id == 1 + count)
     assert len(node.transport._handshaking) == 3
     assert node.connections() and client.connections(), "established connections must stay open"
     for each in pending:
         each.close()
-    wired.run_until_idle()
+    network.run_until_idle()
 
 
-def test_listener_pauses_when_out_of_file_descriptors(wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
-    node, client = wired.add_endpoint(node_hello(1)), wired.add_endpoint(client_hello())
+def test_listener_pauses_when_out_of_file_descriptors(
+    network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node, client = network.add_endpoint(node_hello(1)), network.add_endpoint(client_hello())
     address = node.listen()
     listener = node.transport._listener
     assert listener is not None
@@ -120,62 +126,62 @@ def test_listener_pauses_when_out_of_file_descriptors(wired: LoopbackNetwork, mo
             return getattr(real, name)
 
     listener._socket = ExhaustedSocket()  # type: ignore[assignment]
-    client.transport.dial(1, address, wired.now)
-    wired.run_until(lambda: ("cannot accept connections", {"why": "[Errno 24] Too many open files"}) in node.logged)
-    assert node.transport.wake_at == wired.now + 0.5
-    wired.poll()
+    client.transport.dial(1, address, network.now)
+    network.run_until(lambda: ("cannot accept connections", {"why": "[Errno 24] Too many open files"}) in node.logged)
+    assert node.transport.wake_at == network.now + 0.5
+    network.poll()
     assert len(node.logged) == 1, "the listener must not retry during the pause"
     listener._socket = real
-    wired.now += 0.5
-    wired.run_until(client.connections)
+    network.now += 0.5
+    network.run_until(client.connections)
     assert listener.paused_until == float("inf")
 
 
-def node_with_raw_client(wired: LoopbackNetwork, raw_socket: socket.socket) -> LoopbackEndpoint:
+def node_with_raw_client(network: LoopbackNetwork, raw_socket: socket.socket) -> LoopbackEndpoint:
     """Return a node with a connection from `raw_socket`, which has sent a client's hello and reads nothing."""
-    node = wired.add_endpoint(node_hello(1))
+    node = network.add_endpoint(node_hello(1))
     connect_to(raw_socket, node.listen())
     raw_socket.sendall(encode_frame(FrameKind.HELLO, encode_hello(client_hello())))
-    wired.run_until(node.connections)
+    network.run_until(node.connections)
     return node
 
 
 def test_stalled_full_outbox_closes_the_connection(
-    wired: LoopbackNetwork, raw_socket: socket.socket, monkeypatch: pytest.MonkeyPatch
+    network: LoopbackNetwork, raw_socket: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(connection, "OUTBOX_BYTES_MAX", 4 << 20)
-    node = node_with_raw_client(wired, raw_socket)
+    node = node_with_raw_client(network, raw_socket)
     node_conn, sent = next(iter(node.connections())), 0
     while node.transport.send(node_conn, FrameKind.REPLIES, ((sent, b"x" * 100_000),)):
-        node.transport.flush(wired.now)
+        node.transport.flush(network.now)
         sent += 1
-        wired.now += SEND_STALL_SECONDS / 100
-        node.transport.poll(wired.now)
+        network.now += SEND_STALL_SECONDS / 100
+        node.transport.poll(network.now)
         assert sent < 1000, "the outbox must be bounded"
     assert node.transport.wake_at == 0.0
-    wired.poll()
+    network.poll()
     assert node.events[-1] == Disconnected(node_conn, 0)
     assert node.transport.last_error.startswith("the send buffer is full")
 
 
 @pytest.mark.parametrize("at_once", [True, False])
 def test_requests_are_not_read_from_a_client_that_does_not_read(
-    wired: LoopbackNetwork, raw_socket: socket.socket, monkeypatch: pytest.MonkeyPatch, at_once: bool
+    network: LoopbackNetwork, raw_socket: socket.socket, monkeypatch: pytest.MonkeyPatch, at_once: bool
 ) -> None:
     """Otherwise, a client that never reads its replies would fill the node's memory, at once or gradually."""
     monkeypatch.setattr(connection, "OUTBOX_BYTES_MAX", 8 << 20)
-    node = node_with_raw_client(wired, raw_socket)
+    node = node_with_raw_client(network, raw_socket)
     reply_frame = encode_frame(FrameKind.REPLIES, ((1, b"x" * (4 << 20)),))
     for _ in range(5):
         node.transport.send(next(iter(node.connections())), FrameKind.REPLIES, ((1, b"x" * (4 << 20)),))
         if not at_once:
-            node.transport.flush(wired.now)
-    node.transport.flush(wired.now)
+            node.transport.flush(network.now)
+    node.transport.flush(network.now)
     raw_socket.sendall(encode_frame(FrameKind.REQUESTS, ((2, 2, 3, b"x"),)))
-    wired.run_until_idle()
+    network.run_until_idle()
     assert not node.payloads(FrameKind.REQUESTS)
     remaining = 5 * len(reply_frame)
     while remaining:
         remaining -= len(raw_socket.recv(remaining))
-        wired.poll()
-    wired.run_until(lambda: node.payloads(FrameKind.REQUESTS) == [((2, 2, 3, b"x"),)])
+        network.poll()
+    network.run_until(lambda: node.payloads(FrameKind.REQUESTS) == [((2, 2, 3, b"x"),)])

@@ -135,6 +135,6 @@ def test_controller_pauses_between_steps_of_the_split_key_scan() -> None:
     cluster.groups[1].scan_steps = 2
     start(cluster, SplitBySize(1))
     for steps in (1, 2):
-        assert cluster.told() == ["FindSizeSplitKey"] * steps
+        assert cluster.sent_requests() == ["FindSizeSplitKey"] * steps
         cluster.run(0.25)
-    assert cluster.told() == ["FindSizeSplitKey"] * 3 + ["Split"]
+    assert cluster.sent_requests() == ["FindSizeSplitKey"] * 3 + ["Split"]

@@ -238,7 +238,7 @@ def test_check_txn_status_waits_for_a_record_until_its_timeout() -> None:
     machine.mvcc.put_intent(intent, b"")
     message = CheckTxnStatus(key("e"), TXN_1, 5, 3.0)
     wait = query(machine, message, now=1.0)
-    assert type(wait) is Wait and (wait.token, wait.timeout, wait.coroutine) == (("verdict", TXN_1), 2.0, None)
+    assert type(wait) is Wait and (wait.token, wait.timeout, wait.coroutine) == (("txn_record", TXN_1), 2.0, None)
     assert query(machine, message, now=3.0) == replies.TxnStatusResponse(None, intent)
     machine.mvcc.put_txn_record(key("e"), TXN_1, 5, 7)
     assert query(machine, message) == replies.TxnStatusResponse(7, intent)

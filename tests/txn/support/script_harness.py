@@ -161,7 +161,7 @@ def format_commit_ts(body: bytes, request: Request) -> str:
 
 def format_token(token: Any) -> str:
     kind, subject, *rest = token
-    if kind == "verdict":
+    if kind == "txn_record":
         return f"txn record of {format_txn_id(subject)}"
     return f"{kind} {format_key(subject)}" + (f" of {format_txn_id(rest[0])}" if rest else "")
 

@@ -39,8 +39,8 @@ class Cluster(CatalogHarness):
     """
 
     def __init__(self, nodes: int, *voters: int, rules: ClusterSettings = SETTINGS, scheduling: bool = True) -> None:
-        self.driver = OperatorController(self)
-        super().__init__(rules, self.driver.run if scheduling else None)
+        self.controller = OperatorController(self)
+        super().__init__(rules, self.controller.run if scheduling else None)
         self.down: set[int] = set()
         self.sizes: dict[int, int] = {}
         self.catalog.on_become_leader(1)
@@ -64,7 +64,7 @@ class Cluster(CatalogHarness):
             ]
             self.heartbeat(node, *reports)
 
-    def live(self, seconds: float) -> None:
+    def run_for(self, seconds: float) -> None:
         """Advance time by `seconds`, with heartbeats."""
         for _ in range(int(seconds * 2)):
             self.run(0.5)
@@ -77,9 +77,9 @@ class Cluster(CatalogHarness):
     def serve(self, message: Any) -> list[Any]:
         """Start an admin request, and return a list that receives its reply."""
         request = Request(0, 9, 0, 0, encode(message), message, self.now)
-        return self.start(self.driver.services[type(message)](request))
+        return self.start(self.controller.services[type(message)](request))
 
-    def told(self, group: int = 1) -> list[str]:
+    def sent_requests(self, group: int = 1) -> list[str]:
         """Return the requests that a group has received, except for progress queries."""
         return [each for each in self.groups[group].received if each != "GetProgress"]
 
@@ -89,9 +89,9 @@ class Cluster(CatalogHarness):
 
 def test_replicas_are_added_as_learners_before_they_vote() -> None:
     cluster = Cluster(3)
-    cluster.live(5)
-    assert cluster.told() == ["members n1 n2? n3?", "members n1 n2 n3"]
-    assert cluster.told(0) == ["members n1 n2? n3?", "members n1 n2 n3"]
+    cluster.run_for(5)
+    assert cluster.sent_requests() == ["members n1 n2? n3?", "members n1 n2 n3"]
+    assert cluster.sent_requests(0) == ["members n1 n2? n3?", "members n1 n2 n3"]
     status = cluster.call(GetClusterStatus())
     assert (status.healthy, status.fault_tolerance) == (True, 1)
 
@@ -99,25 +99,25 @@ def test_replicas_are_added_as_learners_before_they_vote() -> None:
 def test_leadership_is_transferred_before_the_leader_is_removed() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.call(SetNodeState(1, "leaving"))
-    cluster.live(6)
-    assert cluster.told() == ["members n1 n2 n3 n4?", "leader n2", "members n2 n3 n4"]
+    cluster.run_for(6)
+    assert cluster.sent_requests() == ["members n1 n2 n3 n4?", "leader n2", "members n2 n3 n4"]
     assert cluster.voters(0) == [2, 3, 4]
 
 
 def test_single_voter_moves_through_a_two_voter_configuration() -> None:
     cluster = Cluster(2, 1, rules=ClusterSettings(replicas=1, dead_milliseconds=5000))
     cluster.call(SetNodeState(1, "leaving"))
-    cluster.live(6)
-    assert cluster.told() == ["members n1 n2?", "members n1 n2", "leader n2", "members n2"]
+    cluster.run_for(6)
+    assert cluster.sent_requests() == ["members n1 n2?", "members n1 n2", "leader n2", "members n2"]
 
 
 def test_learner_that_does_not_catch_up_is_removed() -> None:
     cluster = Cluster(3, scheduling=False)
     cluster.groups[1].slow = {3}
     results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
-    cluster.live(CATCH_UP_SECONDS + 5)
+    cluster.run_for(CATCH_UP_SECONDS + 5)
     assert results == [False]
-    assert cluster.told() == ["members n1 n2? n3?", "members n1"]
+    assert cluster.sent_requests() == ["members n1 n2? n3?", "members n1"]
     assert len(all_members(cluster.groups[1].configuration)) == 1
 
 
@@ -126,9 +126,9 @@ def test_learner_on_a_dead_node_is_removed_immediately() -> None:
     cluster.groups[1].slow = {3}
     results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
     cluster.down = {3}
-    cluster.live(8)
+    cluster.run_for(8)
     assert results == [False]
-    assert cluster.told()[-1] == "members n1"
+    assert cluster.sent_requests()[-1] == "members n1"
 
 
 def test_stale_operator_does_not_remove_promoted_learners() -> None:
@@ -141,10 +141,10 @@ def test_stale_operator_does_not_remove_promoted_learners() -> None:
     group.handle(TransferLeader(2))
     group.received.clear()
     results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
-    cluster.live(2)
+    cluster.run_for(2)
     assert results == [False]
-    cluster.live(CATCH_UP_SECONDS + 5)
-    assert cluster.told() == []
+    cluster.run_for(CATCH_UP_SECONDS + 5)
+    assert cluster.sent_requests() == []
     assert cluster.voters() == [1, 2, 3]
 
 
@@ -152,7 +152,7 @@ def test_refused_membership_change_is_retried() -> None:
     cluster = Cluster(3, scheduling=False)
     cluster.groups[1].refusals = 3
     results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
-    cluster.live(5)
+    cluster.run_for(5)
     assert results == [True]
     assert cluster.voters() == [1, 2, 3]
 
@@ -168,7 +168,7 @@ def test_change_with_a_lost_reply_is_confirmed_by_heartbeats() -> None:
 
     cluster.groups[1].handle = lose_success_replies  # type: ignore[method-assign]
     results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
-    cluster.live(10)
+    cluster.run_for(10)
     assert results == [True]
     assert cluster.voters() == [1, 2, 3]
 
@@ -177,19 +177,19 @@ def test_range_has_at_most_one_operator() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.groups[1].slow = {4}
     cluster.call(SetNodeState(3, "leaving"))
-    cluster.live(3)
+    cluster.run_for(3)
     assert cluster.catalog.cluster_view.target_placements[1].voters == (1, 2, 4)
     assert type(cluster.serve(MoveLeader(1, 2))[0]) is Refused
-    assert cluster.told() == ["members n1 n2 n3 n4?"]
+    assert cluster.sent_requests() == ["members n1 n2 n3 n4?"]
 
 
 def test_range_cools_down_after_an_operator() -> None:
     cluster = Cluster(3, 1, 2, 3, scheduling=False)
     assert start(cluster, MoveLeader(1, 2)) == []
-    cluster.live(1)
+    cluster.run_for(1)
     assert 1 in cluster.catalog.cluster_view.target_placements
     assert not cluster.catalog.cluster_view.operator_costs
-    cluster.live(COOLDOWN_SECONDS)
+    cluster.run_for(COOLDOWN_SECONDS)
     assert 1 not in cluster.catalog.cluster_view.target_placements
     cluster.catalog.cluster_view.check()
 
@@ -198,65 +198,65 @@ def test_cooldown_is_longer_after_a_failure() -> None:
     cluster = Cluster(3, 1, 2, 3, scheduling=False)
     cluster.unresponsive_groups = {1}
     start(cluster, MoveLeader(1, 2))
-    cluster.live(10.5)
+    cluster.run_for(10.5)
     assert not cluster.catalog.cluster_view.operator_costs
-    cluster.live(COOLDOWN_SECONDS)
+    cluster.run_for(COOLDOWN_SECONDS)
     assert 1 in cluster.catalog.cluster_view.target_placements
-    cluster.live(FAILURE_COOLDOWN_SECONDS - COOLDOWN_SECONDS)
+    cluster.run_for(FAILURE_COOLDOWN_SECONDS - COOLDOWN_SECONDS)
     assert 1 not in cluster.catalog.cluster_view.target_placements
 
 
 def test_failed_leader_transfer_does_not_delay_repair() -> None:
     cluster = Cluster(3, 1, 2, 3, scheduling=False)
     cluster.down = {2}
-    cluster.live(4)
+    cluster.run_for(4)
     cluster.groups[1].refusals = 1
     assert start(cluster, MoveLeader(1, 2)) == [False]
     assert 1 in cluster.catalog.cluster_view.target_placements
-    cluster.live(COOLDOWN_SECONDS)
+    cluster.run_for(COOLDOWN_SECONDS)
     assert 1 not in cluster.catalog.cluster_view.target_placements
 
 
 def test_nothing_is_sent_after_step_down() -> None:
     cluster = Cluster(3)
     cluster.groups[1].slow = {2}
-    cluster.live(1)
+    cluster.run_for(1)
     before = len(cluster.groups[1].received)
     assert before
     cluster.catalog.on_step_down()
-    cluster.live(10)
+    cluster.run_for(10)
     assert len(cluster.groups[1].received) == before
     assert cluster.catalog.cluster_view.target_placements == {}
-    assert cluster.driver.context is None
+    assert cluster.controller.context is None
 
 
 def test_next_leader_continues_with_the_leftover_learner() -> None:
     cluster = Cluster(3)
     cluster.groups[1].slow = {2}
-    cluster.live(1)
+    cluster.run_for(1)
     cluster.catalog.on_step_down()
     cluster.groups[1].slow = set()
     cluster.become_leader(2)
-    cluster.live(6)
+    cluster.run_for(6)
     assert cluster.voters() == [1, 2, 3]
 
 
 def test_dead_node_is_replaced_after_the_dead_timeout() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.down = {3}
-    cluster.live(4.5)
+    cluster.run_for(4.5)
     assert cluster.voters() == [1, 2, 3]
-    cluster.live(5)
+    cluster.run_for(5)
     assert cluster.voters() == [1, 2, 4]
 
 
 def test_large_range_is_split_and_both_sides_are_recorded_together() -> None:
     cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_bytes=100))
     cluster.sizes = {1: 150}
-    cluster.live(1.5)
+    cluster.run_for(1.5)
     cluster.sizes = {1: 75}
-    cluster.live(2)
-    assert cluster.told() == ["FindSizeSplitKey", "Split"]
+    cluster.run_for(2)
+    assert cluster.sent_requests() == ["FindSizeSplitKey", "Split"]
     left, right = cluster.call(GetRoutes(b"\x01", 9)).descriptors
     assert (left.group_id, left.end, right.group_id, right.start) == (1, b"\x10m", 2, b"\x10m")
     (put,) = [entry for entry in cluster.entries if type(entry) is PutDescriptors and len(entry.descriptors) == 2]
@@ -268,45 +268,45 @@ def test_large_range_is_split_and_both_sides_are_recorded_together() -> None:
 
 def start(cluster: Cluster, operator: Any) -> list[Any]:
     """Start an operator directly, and return a list that receives whether it succeeded."""
-    if cluster.driver.context is None:
-        coroutine = cluster.driver.run(cluster.catalog, 1)
+    if cluster.controller.context is None:
+        coroutine = cluster.controller.run(cluster.catalog, 1)
         coroutine.send(None)
         coroutine.close()
-    context = cluster.driver.context
+    context = cluster.controller.context
     assert context is not None
-    return cluster.start(cluster.driver.execute(context, operator))
+    return cluster.start(cluster.controller.execute(context, operator))
 
 
-def served(cluster: Cluster, message: Any, seconds: float = 3) -> Any:
+def call_service(cluster: Cluster, message: Any, seconds: float = 3) -> Any:
     """Send an admin request, advance time by `seconds`, and return the reply."""
     replies = cluster.serve(message)
-    cluster.live(seconds)
+    cluster.run_for(seconds)
     return replies[0]
 
 
 def test_admin_request_moves_a_replica() -> None:
     cluster = Cluster(4, 1, 2, 3)
-    assert served(cluster, MoveReplica(1, 3, 4)) == Done()
+    assert call_service(cluster, MoveReplica(1, 3, 4)) == Done()
     assert cluster.voters() == [1, 2, 4]
 
 
 def test_admin_request_moves_a_leader() -> None:
     cluster = Cluster(3, 1, 2, 3)
-    assert served(cluster, MoveLeader(1, 3)) == Done()
+    assert call_service(cluster, MoveLeader(1, 3)) == Done()
     assert cluster.groups[1].leader == 3
 
 
 def test_admin_request_splits_at_the_given_key() -> None:
     cluster = Cluster(1)
-    assert served(cluster, AdminSplit(b"\x10q")) == Done()
+    assert call_service(cluster, AdminSplit(b"\x10q")) == Done()
     assert [each.start for each in cluster.call(GetRoutes(b"\x01", 9)).descriptors] == [b"\x01", b"\x10q"]
-    assert served(cluster, AdminSplit(b"\x10q")) == Done(), "the range is already split at this key"
+    assert call_service(cluster, AdminSplit(b"\x10q")) == Done(), "the range is already split at this key"
 
 
 def test_admin_split_has_no_cooldown() -> None:
     cluster = Cluster(1)
     for key in (b"\x10q", b"\x10g", b"\x10c"):
-        assert served(cluster, AdminSplit(key), seconds=0.5) == Done()
+        assert call_service(cluster, AdminSplit(key), seconds=0.5) == Done()
     starts = [each.start for each in cluster.call(GetRoutes(b"\x01", 9)).descriptors]
     assert starts == [b"\x01", b"\x10c", b"\x10g", b"\x10q"]
     assert cluster.catalog.cluster_view.target_placements == {}
@@ -315,7 +315,7 @@ def test_admin_split_has_no_cooldown() -> None:
 def test_admin_split_halves_the_size_until_the_next_report() -> None:
     cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_bytes=100), scheduling=False)
     cluster.sizes = {1: 150}
-    cluster.live(1)
+    cluster.run_for(1)
     assert cluster.catalog.cluster_view.oversized == {1}
     start(cluster, SplitBySize(1, b"\x10q"))
     assert cluster.catalog.cluster_view.oversized == set() and cluster.catalog.cluster_view.stats(1).size == 75
@@ -325,13 +325,13 @@ def hot_cluster(split_key: bytes | None) -> Cluster:
     cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_load=1000))
     cluster.groups[1].load = 1500
     cluster.groups[1].load_split_key = split_key
-    cluster.live(5)
+    cluster.run_for(5)
     return cluster
 
 
 def test_hot_range_is_sampled_split_by_load_and_not_merged() -> None:
     cluster = hot_cluster(b"\x10k")
-    assert cluster.told() == ["FindLoadSplitKey"] * 5 + ["Split"]
+    assert cluster.sent_requests() == ["FindLoadSplitKey"] * 5 + ["Split"]
     starts = [each.start for each in cluster.call(GetRoutes(b"\x01", 9)).descriptors]
     assert starts == [b"\x01", b"\x10k"]
     (right,) = cluster.catalog.range_index.group_ids()[1:]
@@ -341,20 +341,20 @@ def test_hot_range_is_sampled_split_by_load_and_not_merged() -> None:
     for load, seconds in ((750, 2 * MERGE_IDLE_SECONDS), (0, MERGE_IDLE_SECONDS - 60)):
         for group in (1, right):
             cluster.groups[group].load = load
-        cluster.live(seconds)
+        cluster.run_for(seconds)
         assert len(cluster.call(GetRoutes(b"\x01", 9)).descriptors) == 2, (
             "the ranges stay split while either has load, and long afterwards"
         )
-        assert cluster.told() == ["FindLoadSplitKey"] * 5 + ["Split"]
+        assert cluster.sent_requests() == ["FindLoadSplitKey"] * 5 + ["Split"]
 
 
 def test_hot_range_without_a_split_key_is_retried_after_cooldown() -> None:
     cluster = hot_cluster(None)
-    assert cluster.told() == ["FindLoadSplitKey"] * 5
-    cluster.live(FAILURE_COOLDOWN_SECONDS / 2)
-    assert cluster.told() == ["FindLoadSplitKey"] * 5
-    cluster.live(FAILURE_COOLDOWN_SECONDS)
-    assert len(cluster.told()) > 5
+    assert cluster.sent_requests() == ["FindLoadSplitKey"] * 5
+    cluster.run_for(FAILURE_COOLDOWN_SECONDS / 2)
+    assert cluster.sent_requests() == ["FindLoadSplitKey"] * 5
+    cluster.run_for(FAILURE_COOLDOWN_SECONDS)
+    assert len(cluster.sent_requests()) > 5
     assert len(cluster.call(GetRoutes(b"\x01", 9)).descriptors) == 1
 
 
@@ -379,7 +379,7 @@ def test_invalid_admin_requests_are_refused() -> None:
 
 def test_admin_requests_that_need_a_suspect_node_are_refused() -> None:
     cluster = Cluster(5, 1, 2, 3)
-    assert served(cluster, AdminSplit(b"\x10q")) == Done()
+    assert call_service(cluster, AdminSplit(b"\x10q")) == Done()
     leader, follower, source = cluster.groups[1].leader, *(set(cluster.voters()) - {cluster.groups[1].leader})
     spare = min({1, 2, 3, 4, 5} - {leader, follower, source})
     cluster.catalog.is_connected = lambda node: node not in (follower, spare)
@@ -399,14 +399,14 @@ def test_failed_admin_request_is_reported_as_refused() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.unresponsive_groups = {1}
     replies = cluster.serve(MoveReplica(1, 3, 4))
-    cluster.live(120)
+    cluster.run_for(120)
     assert type(replies[0]) is Refused
 
 
 def test_descriptor_marks_learners_as_non_voters() -> None:
     cluster = Cluster(3)
     cluster.groups[1].slow = {2}
-    cluster.live(1)
+    cluster.run_for(1)
     (descriptor,) = cluster.call(GetRoutes(b"\x01", 1)).descriptors
     assert descriptor.replicas == (
         ReplicaDescriptor(1, 1, True),

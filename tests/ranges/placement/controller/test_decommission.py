@@ -13,7 +13,7 @@ from argosy.ranges.placement.protocol.decommission import (
     NodeRemoved,
 )
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat, PutNode, SetNodeState
-from tests.ranges.placement.controller.test_controller import Cluster, served
+from tests.ranges.placement.controller.test_controller import Cluster, call_service
 
 TRANSFER_SECONDS = 5
 MOVE_SECONDS = 8
@@ -27,16 +27,16 @@ def decommissioning_cluster(nodes: int = 4) -> Cluster:
     """Return a cluster that is decommissioning node 3, stalled because range 1's learner on node 4 is behind."""
     cluster = Cluster(nodes, 1, 2, 3)
     cluster.groups[1].slow = {4}
-    assert served(cluster, AdminNodeOperation(3, "decommission"), 2) == Done()
+    assert call_service(cluster, AdminNodeOperation(3, "decommission"), 2) == Done()
     assert state(cluster, 3) == "leaving"
-    assert cluster.told() == ["members n1 n2 n3 n4?"]
+    assert cluster.sent_requests() == ["members n1 n2 n3 n4?"]
     return cluster
 
 
 def finish_decommission(cluster: Cluster) -> bool:
     """Let the learners catch up, and return whether node 3 was emptied and removed."""
     cluster.groups[1].slow = set()
-    cluster.live(2 * MOVE_SECONDS)
+    cluster.run_for(2 * MOVE_SECONDS)
     return state(cluster, 3) == "removed" and 3 not in cluster.voters() and 3 not in cluster.voters(0)
 
 
@@ -60,11 +60,11 @@ def test_node_is_removed_after_its_last_replica_has_moved() -> None:
 def test_decommission_matches_its_plan() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.sizes = {1: 500}
-    cluster.live(1)
-    plan = served(cluster, GetNodePlan(1, "decommission"))
+    cluster.run_for(1)
+    plan = call_service(cluster, GetNodePlan(1, "decommission"))
     assert (plan.reason, plan.replica_count, plan.leader_count, plan.bytes) == ("", 2, 2, 500)
     assert plan.targets == ((4, 2, 500),)
-    assert served(cluster, AdminNodeOperation(1, "decommission"), 2 * MOVE_SECONDS) == Done()
+    assert call_service(cluster, AdminNodeOperation(1, "decommission"), 2 * MOVE_SECONDS) == Done()
     assert state(cluster, 1) == "removed"
     assert cluster.voters() == cluster.voters(0) == [2, 3, 4]
 
@@ -77,20 +77,20 @@ def test_impossible_operation_is_refused_and_changes_nothing() -> None:
         AdminNodeOperation(9, "undrain"),
     ):
         before = list(cluster.entries)
-        assert type(served(cluster, request)) is Refused, request
+        assert type(call_service(cluster, request)) is Refused, request
         assert cluster.entries == before
-    assert "add a node" in served(cluster, GetNodePlan(3, "decommission")).reason
-    assert type(served(cluster, GetNodePlan(9, "decommission"))) is Refused
+    assert "add a node" in call_service(cluster, GetNodePlan(3, "decommission")).reason
+    assert type(call_service(cluster, GetNodePlan(9, "decommission"))) is Refused
     assert type(cluster.call(GetDrainProgress(9))) is Refused
 
 
 def test_repeated_decommission_is_idempotent() -> None:
     cluster = decommissioning_cluster()
-    assert served(cluster, AdminNodeOperation(3, "decommission"), 0.5) == Done()
+    assert call_service(cluster, AdminNodeOperation(3, "decommission"), 0.5) == Done()
     assert sum(type(entry) is SetNodeState for entry in cluster.entries) == 1
     assert finish_decommission(cluster)
-    assert type(served(cluster, AdminNodeOperation(3, "recommission"))) is Refused
-    assert type(served(cluster, GetNodePlan(3, "decommission"))) is Refused
+    assert type(call_service(cluster, AdminNodeOperation(3, "recommission"))) is Refused
+    assert type(call_service(cluster, GetNodePlan(3, "decommission"))) is Refused
 
 
 def test_only_one_of_two_conflicting_decommissions_is_accepted() -> None:
@@ -101,13 +101,13 @@ def test_only_one_of_two_conflicting_decommissions_is_accepted() -> None:
     cluster.run(1)
     assert first == [Done()]
     assert "try again" in second[0].reason
-    assert "node 3 is leaving" in served(cluster, AdminNodeOperation(4, "decommission")).reason
+    assert "node 3 is leaving" in call_service(cluster, AdminNodeOperation(4, "decommission")).reason
 
 
 def test_decommission_continues_under_the_next_pd_leader() -> None:
     cluster = decommissioning_cluster()
     cluster.catalog.on_step_down()
-    cluster.live(1)
+    cluster.run_for(1)
     cluster.become_leader(2)
     assert finish_decommission(cluster)
 
@@ -116,7 +116,7 @@ def test_decommission_continues_after_a_restart() -> None:
     cluster = decommissioning_cluster()
     cluster.catalog.on_step_down()
     before = cluster.catalog
-    cluster.catalog = ClusterCatalog(cluster.view, before.encode_state(), cluster.driver.run, node=1)
+    cluster.catalog = ClusterCatalog(cluster.view, before.encode_state(), cluster.controller.run, node=1)
     cluster.catalog.configuration = cluster.groups[0].configuration
     cluster.become_leader(2)
     cluster.report_all()
@@ -133,14 +133,14 @@ def test_node_that_dies_during_decommission_is_still_removed() -> None:
 def test_a_target_that_dies_is_replaced_by_another() -> None:
     cluster = decommissioning_cluster(5)
     cluster.down = {4}
-    cluster.live(10)
+    cluster.run_for(10)
     assert finish_decommission(cluster)
     assert cluster.voters() == [1, 2, 5]
 
 
 def test_recommissioned_node_stays_in_the_cluster() -> None:
     cluster = decommissioning_cluster()
-    assert served(cluster, AdminNodeOperation(3, "recommission"), 1) == Done()
+    assert call_service(cluster, AdminNodeOperation(3, "recommission"), 1) == Done()
     assert not finish_decommission(cluster)
     assert state(cluster, 3) == "up"
     late = SetNodeState(3, "removed")  # sent during the decommission and delayed
@@ -164,20 +164,20 @@ def test_target_of_a_replica_move_cannot_be_removed() -> None:
     cluster.groups[0].configuration = cluster.catalog.configuration = elsewhere
     cluster.unresponsive_groups = {1}
     cluster.call(SetNodeState(3, "leaving"))
-    cluster.live(2)
+    cluster.run_for(2)
     assert cluster.catalog.cluster_view.target_placements[1].voters == (1, 2, 4)
-    assert served(cluster, AdminNodeOperation(4, "decommission"), 3) == Done()
+    assert call_service(cluster, AdminNodeOperation(4, "decommission"), 3) == Done()
     assert state(cluster, 4) == "leaving", "the node may still receive the replica"
     cluster.unresponsive_groups = set()
-    cluster.live(5 * MOVE_SECONDS)
+    cluster.run_for(5 * MOVE_SECONDS)
     assert (state(cluster, 3), state(cluster, 4)) == ("removed", "removed")
     assert cluster.voters() == cluster.voters(0) == [1, 2, 5]
 
 
 def test_node_that_holds_a_learner_cannot_be_removed() -> None:
     cluster = decommissioning_cluster()
-    assert "n4?" in cluster.told()[-1]
-    cluster.live(1)
+    assert "n4?" in cluster.sent_requests()[-1]
+    cluster.run_for(1)
     cluster.call(SetNodeState(4, "leaving"))
     assert type(cluster.call(SetNodeState(4, "removed"))) is Refused
 
@@ -187,7 +187,7 @@ def test_node_that_holds_a_learner_cannot_be_removed() -> None:
 
 def drained_cluster() -> Cluster:
     cluster = Cluster(3, 1, 2, 3)
-    assert served(cluster, AdminNodeOperation(1, "drain"), TRANSFER_SECONDS) == Done()
+    assert call_service(cluster, AdminNodeOperation(1, "drain"), TRANSFER_SECONDS) == Done()
     return cluster
 
 
@@ -201,12 +201,12 @@ def test_a_drained_node_leads_nothing_and_keeps_its_replicas() -> None:
 
 def test_leader_cannot_be_moved_to_a_draining_node() -> None:
     cluster = drained_cluster()
-    assert "draining" in served(cluster, MoveLeader(1, 1)).reason
+    assert "draining" in call_service(cluster, MoveLeader(1, 1)).reason
 
 
 def test_drain_ends_with_undrain_or_a_restart() -> None:
     cluster = drained_cluster()
-    assert served(cluster, AdminNodeOperation(1, "undrain")) == Done()
+    assert call_service(cluster, AdminNodeOperation(1, "undrain")) == Done()
     assert state(cluster, 1) == "up"
     cluster = drained_cluster()
     for incarnation, expected in ((1, "draining"), (1, "draining"), (2, "up")):
@@ -223,17 +223,17 @@ def test_decommissioning_node_stays_leaving_after_its_restart() -> None:
 
 def test_drain_continues_under_the_next_pd_leader() -> None:
     cluster = Cluster(3, 1, 2, 3)
-    cluster.live(1)
+    cluster.run_for(1)
     assert cluster.call(GetDrainProgress(1)).leaders == 2, "the node leads the placement driver and range 1"
     cluster.groups[1].refusals = 1_000
-    assert served(cluster, AdminNodeOperation(1, "drain"), 2) == Done()
+    assert call_service(cluster, AdminNodeOperation(1, "drain"), 2) == Done()
     cluster.catalog.on_step_down()
     cluster.groups[1].refusals = 0
     cluster.become_leader(2)
     assert cluster.call(GetDrainProgress(1)) == DrainProgressResponse("draining", 2, 0, 1, 1), (
         "the leader of range 1 has not been reported in this term"
     )
-    cluster.live(2 * TRANSFER_SECONDS)
+    cluster.run_for(2 * TRANSFER_SECONDS)
     assert cluster.groups[1].leader != 1
 
 
@@ -241,5 +241,5 @@ def test_leadership_of_a_removed_replica_avoids_draining_nodes() -> None:
     cluster = Cluster(5, 1, 2, 3)
     cluster.call(SetNodeState(2, "draining"))
     cluster.call(SetNodeState(1, "leaving"))
-    cluster.live(MOVE_SECONDS)
-    assert "leader n3" in cluster.told() and "leader n2" not in cluster.told()
+    cluster.run_for(MOVE_SECONDS)
+    assert "leader n3" in cluster.sent_requests() and "leader n2" not in cluster.sent_requests()

@@ -29,7 +29,7 @@ class Pair(Cluster):
 
     def __init__(self, left: tuple[int, ...] = (1, 2, 3), right: tuple[int, ...] = (1, 2, 3), nodes: int = 3) -> None:
         super().__init__(nodes, *left, scheduling=False)
-        self.driver._context = LeaderContext(self.catalog, 1, self)
+        self.controller._context = LeaderContext(self.catalog, 1, self)
         self.sides = (
             WHOLE_KEYSPACE.replace(end=BOUNDARY, range_version=2),
             WHOLE_KEYSPACE.replace(group_id=2, start=BOUNDARY, range_version=2),
@@ -46,7 +46,7 @@ class Pair(Cluster):
         return [(each.group_id, each.start, each.end) for each in self.call(GetRoutes(b"\x01", 9)).descriptors]
 
     def received(self, group: int) -> list[str]:
-        return [each for each in self.told(group) if not each.startswith(("members", "leader"))]
+        return [each for each in self.sent_requests(group) if not each.startswith(("members", "leader"))]
 
 
 UNMERGED = [(1, b"\x01", BOUNDARY), (2, BOUNDARY, b"\xff")]
@@ -123,7 +123,7 @@ def test_right_range_is_colocated_with_the_left_first() -> None:
     pair = Pair((1, 2, 3), (2, 3, 4), nodes=4)
     right = pair.groups[2]
     replies = pair.merge()
-    pair.live(10)
+    pair.run_for(10)
     assert replies == [Done()]
     moves = [each for each in right.received if each.startswith(("members", "leader")) or each == "PrepareMerge"]
     assert moves == ["members n2 n3 n4 n1?", "members n1 n2 n3", "PrepareMerge"]
@@ -142,10 +142,10 @@ def test_merge_blocks_other_operators_on_both_ranges() -> None:
         AdminMerge(BOUNDARY),
     ):
         assert "is being changed" in pair.serve(request)[0].reason
-    pair.live(FAILURE_COOLDOWN_SECONDS + 30)
+    pair.run_for(FAILURE_COOLDOWN_SECONDS + 30)
     pair.groups[2].lagging = set()
     replies = pair.merge()
-    pair.live(COOLDOWN_SECONDS + 1)
+    pair.run_for(COOLDOWN_SECONDS + 1)
     assert replies == [Done()]
 
 
@@ -160,7 +160,7 @@ def test_nothing_is_frozen_while_a_replica_is_unresponsive(group: int) -> None:
     pair = Pair()
     pair.groups[group].unresponsive = {3}
     replies = pair.merge()
-    pair.live(5)
+    pair.run_for(5)
     assert type(replies[0]) is Refused
     assert (pair.received(1), pair.received(2)) == ([], [])
 
@@ -169,7 +169,7 @@ def test_merge_is_rolled_back_unless_prepare_is_durable_everywhere() -> None:
     pair = Pair()
     pair.groups[2].lagging = {2}
     replies = pair.merge()
-    pair.live(10)
+    pair.run_for(10)
     assert type(replies[0]) is Refused
     assert (pair.received(1), pair.received(2)) == (["AbortMerge"], ["PrepareMerge", "RollbackMerge"])
     assert pair.groups[2].frozen_merge_id == 0
@@ -182,7 +182,7 @@ def test_replica_that_stops_responding_aborts_the_merge_quickly() -> None:
     pair.groups[2].lagging = {2}
     pair.merge()
     pair.groups[2].unresponsive = {1}
-    pair.live(2)
+    pair.run_for(2)
     assert pair.received(2) == ["PrepareMerge", "RollbackMerge"]
 
 
@@ -192,7 +192,7 @@ def test_rollback_waits_for_the_left_range_to_abort() -> None:
     pair.groups[2].lagging = {2}
     pair.merge()
     pair.unresponsive_groups = {1}
-    pair.live(30)
+    pair.run_for(30)
     assert pair.received(2) == ["PrepareMerge"]
     assert pair.groups[2].frozen_merge_id == 1
     pair.unresponsive_groups = set()
@@ -202,7 +202,7 @@ def test_merge_with_a_lost_commit_reply_is_found_committed() -> None:
     pair = Pair()
     pair.dropped_reply_types = {CommitMerge}
     replies = pair.merge()
-    pair.live(30)
+    pair.run_for(30)
     assert replies == [Done()]
     assert pair.spans() == MERGED
 
@@ -221,15 +221,15 @@ def test_next_pd_leader_resolves_a_pending_merge(lost: type, lagging: tuple[int,
     pair.dropped_reply_types = {lost}
     pair.groups[2].lagging = set(lagging)
     pair.merge()
-    pair.live(6)
+    pair.run_for(6)
     pair.catalog.on_step_down()
     pair.dropped_reply_types = set()
     pair.run(60)
     assert list(pair.catalog.merges.pending) == [1], "nothing is sent after step-down"
     pair.catalog.on_become_leader(2)
     pair.report_all()
-    pair.start(pair.driver.run(pair.catalog, 2))
-    pair.live(5)
+    pair.start(pair.controller.run(pair.catalog, 2))
+    pair.run_for(5)
     assert pair.spans() == spans
     assert not pair.catalog.merges.pending
     assert all(each.frozen_merge_id == 0 for each in pair.groups.values())
@@ -240,11 +240,11 @@ def test_unanswered_merge_resolution_is_retried() -> None:
     pair.call(BeginMerge(1, 2))
     pair.groups[2].frozen_merge_id = 1
     pair.unresponsive_groups = {2}
-    pair.start(pair.driver.run(pair.catalog, 1))
-    pair.live(20)
+    pair.start(pair.controller.run(pair.catalog, 1))
+    pair.run_for(20)
     assert list(pair.catalog.merges.pending) == [1]
     pair.unresponsive_groups = set()
-    pair.live(2 * FAILURE_COOLDOWN_SECONDS + 10)
+    pair.run_for(2 * FAILURE_COOLDOWN_SECONDS + 10)
     assert not pair.catalog.merges.pending
     assert pair.groups[2].frozen_merge_id == 0
 
@@ -335,8 +335,8 @@ def test_idle_time_restarts_on_creation_split_write_or_load() -> None:
 
 def test_idle_neighbors_merge_automatically() -> None:
     pair = Pair()
-    pair.start(pair.driver.run(pair.catalog, 1))
-    pair.live(MERGE_IDLE_SECONDS - 5)
+    pair.start(pair.controller.run(pair.catalog, 1))
+    pair.run_for(MERGE_IDLE_SECONDS - 5)
     assert pair.spans() == UNMERGED
-    pair.live(15)
+    pair.run_for(15)
     assert pair.spans() == MERGED

@@ -28,13 +28,13 @@ OLD_CLUSTER, NEW_CLUSTER = b"o" * 16, b"n" * 16
 HEADER_BYTES = len(pack_entry_header(0))
 
 
-def three(*nodes: int, version: int = 5, outgoing: tuple[int, ...] = ()) -> Configuration:
+def voters_on(*nodes: int, version: int = 5, outgoing: tuple[int, ...] = ()) -> Configuration:
     """Return a configuration with voters on `nodes`. Each replica id is ten times the node id."""
     halves = [tuple(Member(10 * node, node) for node in half) for half in (nodes, outgoing)]
     return Configuration(version, 100, *halves)
 
 
-def held(
+def replica_info(
     group_id: int, last: tuple[int, int] = (20, 3), configuration: Configuration | None = None, node: int = 1,
     start: bytes = MIN_KEY, end: bytes = MAX_KEY, range_version: int = 1, **overrides: Any,
 ) -> RecoveryReplicaInfo:  # fmt: skip
@@ -44,7 +44,7 @@ def held(
         "stored_term": last[1], "committed": last[0] - 2, "applied": last[0] - 4, "frozen_merge_id": 0,
         "merge_target": 0, "max_ts": 7 * TIMESTAMP_STEP,
     } | overrides  # fmt: skip
-    members = encode_configuration(configuration or three(1, 2, 3))
+    members = encode_configuration(configuration or voters_on(1, 2, 3))
     if group_id == 0:
         start, end, range_version = b"", b"", 0
     return RecoveryReplicaInfo(
@@ -76,7 +76,7 @@ def node(
 
 def pd_node(*replicas: RecoveryReplicaInfo, known: RecoveryCatalogInfo | None = None) -> RecoveryNodeInfo:
     """Describe node 1 with a replica of the placement driver and the given replicas."""
-    return node(1, held(0), *replicas, known=known or catalog())
+    return node(1, replica_info(0), *replicas, known=known or catalog())
 
 
 def plan(*nodes: RecoveryNodeInfo, lost: tuple[int, ...] = (2, 3)) -> RecoveryPlan:
@@ -102,7 +102,7 @@ def appended(rewrite: LogRewrite | None, header_bytes: int = 0) -> list[Any]:
 
 
 def test_sole_survivor_of_three_restarts_as_only_voter() -> None:
-    result = plan(pd_node(held(1, (30, 4), start=MIN_KEY)))
+    result = plan(pd_node(replica_info(1, (30, 4), start=MIN_KEY)))
     assert (result.cluster, result.new_cluster_id, result.lost) == (OLD_CLUSTER, NEW_CLUSTER, (2, 3))
     assert decision(result, 1) == GroupDecision(1, "anew", MIN_KEY, MAX_KEY, 1, 10, 30, 4, (), False, False)
     assert result.changes[0].routes == ((1, "h1:1"),)
@@ -125,8 +125,8 @@ def test_sole_survivor_of_three_restarts_as_only_voter() -> None:
 
 def test_recovery_commands_are_appended_to_the_pd_log() -> None:
     newer = RangeDescriptor(1, MIN_KEY, MAX_KEY, 900, 800, ())
-    range_1 = held(1, frozen_merge_id=50, max_ts=5_000 * TIMESTAMP_STEP + 3)
-    result = plan(node(1, held(0), range_1, known=catalog(newer), removed_groups=(40,)))
+    range_1 = replica_info(1, frozen_merge_id=50, max_ts=5_000 * TIMESTAMP_STEP + 3)
+    result = plan(node(1, replica_info(0), range_1, known=catalog(newer), removed_groups=(40,)))
     configuration, recovered, put = appended(log_rewrite(result, 1, 0))
     assert configuration.voters == (Member(10, 1),)
     assert type(recovered) is UnsafeRecoverCluster and type(put) is PutDescriptors
@@ -145,21 +145,21 @@ def test_recovery_commands_are_appended_to_the_pd_log() -> None:
 
 
 def test_timestamp_upper_bound_is_above_that_of_every_catalog() -> None:
-    result = plan(pd_node(held(1, max_ts=0)))
+    result = plan(pd_node(replica_info(1, max_ts=0)))
     assert appended(log_rewrite(result, 1, 0))[1].upper_bound == 1_000 + TIMESTAMP_GAP
 
 
 def test_range_with_quorum_is_left_unchanged() -> None:
-    with_quorum = three(1, 2, 4)
+    with_quorum = voters_on(1, 2, 4)
     nodes = (
         node(
             1,
-            held(0),
-            held(1, end=b"m"),
-            held(2, start=b"m", configuration=with_quorum),
+            replica_info(0),
+            replica_info(1, end=b"m"),
+            replica_info(2, start=b"m", configuration=with_quorum),
             known=catalog(nodes=(1, 2, 3, 4)),
         ),
-        node(4, held(2, start=b"m", configuration=with_quorum, node=4)),
+        node(4, replica_info(2, start=b"m", configuration=with_quorum, node=4)),
     )
     result = plan(*nodes)
     assert decision(result, 2).outcome == "kept" and decision(result, 1).outcome == "anew"
@@ -172,12 +172,12 @@ def test_range_with_quorum_is_left_unchanged() -> None:
 
 
 def test_pd_restarts_from_best_survivor_even_with_quorum() -> None:
-    pd_configuration = three(1, 4, 5)
+    pd_configuration = voters_on(1, 4, 5)
     nodes = [
-        node(each, held(0, (20 + each, 3), pd_configuration, each), known=catalog(nodes=(1, 2, 3, 4, 5)))
+        node(each, replica_info(0, (20 + each, 3), pd_configuration, each), known=catalog(nodes=(1, 2, 3, 4, 5)))
         for each in (1, 4)
     ]
-    nodes[0] = node(1, *nodes[0].replicas, held(1), known=nodes[0].catalog)
+    nodes[0] = node(1, *nodes[0].replicas, replica_info(1), known=nodes[0].catalog)
     result = plan(*nodes, lost=(2, 3, 5))
     assert decision(result, 0).outcome == "anew" and decision(result, 0).has_quorum and decision(result, 0).node == 4
     assert result.changes[0].routes == ((4, "h4:1"),)
@@ -185,12 +185,12 @@ def test_pd_restarts_from_best_survivor_even_with_quorum() -> None:
 
 
 def test_best_log_is_chosen_by_term_then_index() -> None:
-    five = three(1, 2, 3, 4, 5)
+    five = voters_on(1, 2, 3, 4, 5)
     lasts = {1: (90, 3), 4: (50, 4), 5: (49, 4)}
     full_catalog = catalog(nodes=(1, 2, 3, 4, 5, 6, 7))
     seven = Configuration(5, 100, tuple(Member(10 * each, each) for each in range(1, 8)))
     nodes = [
-        node(each, held(0, last, seven, each), held(1, last, seven, each), known=full_catalog)
+        node(each, replica_info(0, last, seven, each), replica_info(1, last, seven, each), known=full_catalog)
         for each, last in lasts.items()
     ]
     result = plan(*nodes, lost=(2, 3, 6, 7))
@@ -209,26 +209,26 @@ def test_best_log_is_chosen_by_term_then_index() -> None:
 @pytest.mark.parametrize(
     ("configuration", "outcome"),
     [
-        (three(1, 4, 2, outgoing=(1, 4, 3)), "kept"),
-        (three(1, 4, 2, outgoing=(1, 2, 3)), "anew"),
-        (three(1, 2, 3, outgoing=(1, 4, 2)), "anew"),
-        (three(1, 2), "anew"),
-        (three(1), "kept"),
+        (voters_on(1, 4, 2, outgoing=(1, 4, 3)), "kept"),
+        (voters_on(1, 4, 2, outgoing=(1, 2, 3)), "anew"),
+        (voters_on(1, 2, 3, outgoing=(1, 4, 2)), "anew"),
+        (voters_on(1, 2), "anew"),
+        (voters_on(1), "kept"),
     ],
 )
 def test_quorum_needs_both_halves_of_a_joint_configuration(configuration: Configuration, outcome: str) -> None:
     nodes = (
-        node(1, held(0), held(1, configuration=configuration), known=catalog(nodes=(1, 2, 3, 4))),
-        node(4, held(1, (10, 3), configuration, 4)),
+        node(1, replica_info(0), replica_info(1, configuration=configuration), known=catalog(nodes=(1, 2, 3, 4))),
+        node(4, replica_info(1, (10, 3), configuration, 4)),
     )
     assert decision(plan(*nodes), 1).outcome == outcome
 
 
 def test_split_known_to_one_survivor_truncates_the_older_range() -> None:
-    other = three(4, 5, 6)
+    other = voters_on(4, 5, 6)
     nodes = (
-        pd_node(held(1, range_version=1), known=catalog(nodes=(1, 2, 3, 4, 5, 6))),
-        node(4, held(2, (9, 2), other, 4, start=b"m", range_version=2)),
+        pd_node(replica_info(1, range_version=1), known=catalog(nodes=(1, 2, 3, 4, 5, 6))),
+        node(4, replica_info(2, (9, 2), other, 4, start=b"m", range_version=2)),
     )
     result = plan(*nodes, lost=(2, 3, 5, 6))
     assert appended(log_rewrite(result, 1, 1), HEADER_BYTES)[1].end == b"m"
@@ -237,8 +237,8 @@ def test_split_known_to_one_survivor_truncates_the_older_range() -> None:
 
 
 def test_merged_range_is_dropped_and_its_replicas_stop_voting() -> None:
-    left = held(1, range_version=5)
-    right = held(2, start=b"m", range_version=4, frozen_merge_id=3, merge_target=1)
+    left = replica_info(1, range_version=5)
+    right = replica_info(2, start=b"m", range_version=4, frozen_merge_id=3, merge_target=1)
     result = plan(pd_node(left, right))
     assert decision(result, 2).outcome == "dropped"
     dropped = log_rewrite(result, 1, 2)
@@ -250,17 +250,17 @@ def test_merged_range_is_dropped_and_its_replicas_stop_voting() -> None:
 
 
 def test_frozen_range_with_quorum_becomes_a_pending_merge() -> None:
-    with_quorum = three(1, 2, 4)
+    with_quorum = voters_on(1, 2, 4)
     right = {"start": b"m", "configuration": with_quorum, "frozen_merge_id": 3, "merge_target": 1}
     nodes = (
-        pd_node(held(1, end=b"m"), held(2, **right), known=catalog(nodes=(1, 2, 3, 4))),  # type: ignore[arg-type]
-        node(4, held(2, node=4, **right)),  # type: ignore[arg-type]
+        pd_node(replica_info(1, end=b"m"), replica_info(2, **right), known=catalog(nodes=(1, 2, 3, 4))),  # type: ignore[arg-type]
+        node(4, replica_info(2, node=4, **right)),  # type: ignore[arg-type]
     )
     assert appended(log_rewrite(plan(*nodes), 1, 0))[1].merges == ((3, 1, 2),)
 
 
 def test_right_side_of_unapplied_split_gets_a_log() -> None:
-    right_side = held(
+    right_side = replica_info(
         2,
         (1, 1),
         start=b"m",
@@ -273,7 +273,7 @@ def test_right_side_of_unapplied_split_gets_a_log() -> None:
         stored_last=(0, 0),
         stored_term=0,
     )
-    result = plan(pd_node(held(1, end=b"m", range_version=2), right_side))
+    result = plan(pd_node(replica_info(1, end=b"m", range_version=2), right_side))
     change = log_rewrite(result, 1, 2)
     assert change is not None
     assert (change.last, change.base, change.first_index, change.hard_state[2]) == ((0, 0), (1, 1), 2, 1)
@@ -281,7 +281,7 @@ def test_right_side_of_unapplied_split_gets_a_log() -> None:
 
 def test_uncommitted_right_side_counts_only_on_the_chosen_survivor() -> None:
     five = Configuration(5, 100, tuple(Member(10 * each, each) for each in (1, 2, 3, 4, 5)))
-    right_side = held(
+    right_side = replica_info(
         2,
         (1, 1),
         five,
@@ -294,8 +294,8 @@ def test_uncommitted_right_side_counts_only_on_the_chosen_survivor() -> None:
         log_base=(1, 1),
     )
     nodes = (
-        pd_node(held(1, (30, 4), five), known=catalog(nodes=(1, 2, 3, 4, 5))),
-        node(4, held(1, (20, 3), five, 4, end=b"m", range_version=2), right_side),
+        pd_node(replica_info(1, (30, 4), five), known=catalog(nodes=(1, 2, 3, 4, 5))),
+        node(4, replica_info(1, (20, 3), five, 4, end=b"m", range_version=2), right_side),
     )
     result = plan(*nodes, lost=(2, 3, 5))
     assert [each.group_id for each in result.decisions] == [0, 1]
@@ -304,8 +304,8 @@ def test_uncommitted_right_side_counts_only_on_the_chosen_survivor() -> None:
 
 def test_survivor_older_than_the_catalog_is_marked_outdated() -> None:
     newer = RangeDescriptor(8, b"c", b"d", 6, 2, (ReplicaDescriptor(2, 1, True),))
-    assert decision(plan(pd_node(held(1), known=catalog(newer))), 1).outdated
-    assert not decision(plan(pd_node(held(1, range_version=7), known=catalog(newer))), 1).outdated
+    assert decision(plan(pd_node(replica_info(1), known=catalog(newer))), 1).outdated
+    assert not decision(plan(pd_node(replica_info(1, range_version=7), known=catalog(newer))), 1).outdated
 
 
 # -- refused plans ---------------------------------------------------------------------------------------------------
@@ -321,52 +321,56 @@ def test_uncovered_span_is_refused_and_names_its_last_holders() -> None:
     lost_range = RangeDescriptor(
         7, b"\x10m", MAX_KEY, 3, 2, (ReplicaDescriptor(2, 1, True), ReplicaDescriptor(3, 2, True))
     )
-    text = plan_error(pd_node(held(1, end=b"\x10m"), known=catalog(lost_range)))
+    text = plan_error(pd_node(replica_info(1, end=b"\x10m"), known=catalog(lost_range)))
     assert (
         "no surviving node holds the keys [m, 0xff:)" in text and "n2 n3" in text and "add the data directory" in text
     )
 
 
 def test_two_owners_at_the_same_range_version_are_refused() -> None:
-    assert "same range version" in plan_error(pd_node(held(1, range_version=2), held(2, start=b"m", range_version=2)))
+    assert "same range version" in plan_error(
+        pd_node(replica_info(1, range_version=2), replica_info(2, start=b"m", range_version=2))
+    )
 
 
 def test_older_range_that_would_lose_its_start_is_refused() -> None:
     assert "no safe plan" in plan_error(
-        pd_node(held(1, end=b"m", range_version=2), held(2, start=b"c", range_version=1))
+        pd_node(replica_info(1, end=b"m", range_version=2), replica_info(2, start=b"c", range_version=1))
     )
 
 
 def test_range_with_quorum_is_never_truncated() -> None:
-    single_voter = three(1)
-    older = held(1, configuration=single_voter)
-    assert "no safe plan" in plan_error(pd_node(older, held(2, start=b"m", range_version=2)))
+    single_voter = voters_on(1)
+    older = replica_info(1, configuration=single_voter)
+    assert "no safe plan" in plan_error(pd_node(older, replica_info(2, start=b"m", range_version=2)))
 
 
 def test_nodes_neither_lost_nor_collected_are_refused() -> None:
-    assert "nodes 4 are not accounted for" in plan_error(pd_node(held(1), known=catalog(nodes=(1, 2, 3, 4))))
-    plan(pd_node(held(1), known=catalog(nodes=(1, 2, 3, 4), removed=(4,))))
+    assert "nodes 4 are not accounted for" in plan_error(pd_node(replica_info(1), known=catalog(nodes=(1, 2, 3, 4))))
+    plan(pd_node(replica_info(1), known=catalog(nodes=(1, 2, 3, 4), removed=(4,))))
 
 
 def test_plan_needs_a_surviving_pd_replica() -> None:
-    assert "replica of the placement driver" in plan_error(node(1, held(1)))
+    assert "replica of the placement driver" in plan_error(node(1, replica_info(1)))
 
 
 def test_invalid_arguments_are_refused() -> None:
-    single_voter = three(1)
+    single_voter = voters_on(1)
     assert "start the nodes" in plan_error(
-        node(1, held(0, configuration=single_voter), held(1, configuration=single_voter), known=catalog())
+        node(
+            1, replica_info(0, configuration=single_voter), replica_info(1, configuration=single_voter), known=catalog()
+        )
     )
-    assert "check the ids in --lost" in plan_error(pd_node(held(1)), lost=(2, 3, 33))
-    assert "no lost nodes were given" in plan_error(pd_node(held(1)), lost=())
+    assert "check the ids in --lost" in plan_error(pd_node(replica_info(1)), lost=(2, 3, 33))
+    assert "no lost nodes were given" in plan_error(pd_node(replica_info(1)), lost=())
     assert "--data" in plan_error()
-    assert "different clusters" in plan_error(pd_node(held(1)), node(4, cluster=b"x" * 16))
-    assert "given more than once" in plan_error(pd_node(held(1)), pd_node(held(1)))
-    assert "are listed in --lost" in plan_error(pd_node(held(1)), node(2))
+    assert "different clusters" in plan_error(pd_node(replica_info(1)), node(4, cluster=b"x" * 16))
+    assert "given more than once" in plan_error(pd_node(replica_info(1)), pd_node(replica_info(1)))
+    assert "are listed in --lost" in plan_error(pd_node(replica_info(1)), node(2))
 
 
 def test_plan_and_node_info_survive_encoding() -> None:
-    result = plan(pd_node(held(1), held(2, start=b"m", range_version=2)))
+    result = plan(pd_node(replica_info(1), replica_info(2, start=b"m", range_version=2)))
     assert decode(encode(result)) == result
-    survivor = pd_node(held(1))
+    survivor = pd_node(replica_info(1))
     assert decode(encode(survivor)) == survivor

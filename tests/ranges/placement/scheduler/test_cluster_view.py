@@ -98,8 +98,8 @@ def test_unsplittable_range_is_retried_only_after_its_size_changes() -> None:
     cluster.groups[1].unsplittable = True
     for size, searches in ((200, 1), (250, 1), (150, 1), (310, 2), (90, 2), (310, 3)):
         cluster.sizes = {1: size}
-        cluster.live(60)
-        assert cluster.told() == ["FindSizeSplitKey"] * searches, size
+        cluster.run_for(60)
+        assert cluster.sent_requests() == ["FindSizeSplitKey"] * searches, size
         assert not cluster.catalog.cluster_view.oversized and not cluster.catalog.cluster_view.target_placements, (
             "the range must stay available to other operators"
         )
@@ -110,17 +110,17 @@ def test_learner_of_a_large_range_gets_more_time() -> None:
     cluster.groups[1].slow = {2}
     cluster.sizes = {1: 100 * CATCH_UP_BYTES_PER_SECOND}
     cluster.report_all()
-    cluster.live(CATCH_UP_SECONDS + 90)
-    assert cluster.told() == ["members n1 n2? n3?"]
-    cluster.live(15)
-    assert cluster.told() == ["members n1 n2? n3?", "members n1"]
+    cluster.run_for(CATCH_UP_SECONDS + 90)
+    assert cluster.sent_requests() == ["members n1 n2? n3?"]
+    cluster.run_for(15)
+    assert cluster.sent_requests() == ["members n1 n2? n3?", "members n1"]
 
 
 def test_replica_for_a_slow_node_goes_to_another_node() -> None:
     cluster = Cluster(5, 1, 2, 3)
     cluster.groups[0].slow = cluster.groups[1].slow = {4}
     cluster.down = {3}
-    cluster.live(5 + CATCH_UP_SHORT_SECONDS + FAILURE_COOLDOWN_SECONDS + 5)
+    cluster.run_for(5 + CATCH_UP_SHORT_SECONDS + FAILURE_COOLDOWN_SECONDS + 5)
     assert cluster.voters() == [1, 2, 5]
 
 
@@ -140,8 +140,8 @@ def test_if_all_nodes_are_slow_each_is_abandoned_only_once() -> None:
     cluster = Cluster(5, 1, 2, 3)
     cluster.groups[0].slow = cluster.groups[1].slow = {4, 5}
     cluster.down = {3}
-    cluster.live(5 + 2 * (CATCH_UP_SHORT_SECONDS + FAILURE_COOLDOWN_SECONDS) + CATCH_UP_SECONDS - 5)
-    tried = [each.rpartition(" ")[2] for each in cluster.told() if each.endswith("?")]
+    cluster.run_for(5 + 2 * (CATCH_UP_SHORT_SECONDS + FAILURE_COOLDOWN_SECONDS) + CATCH_UP_SECONDS - 5)
+    tried = [each.rpartition(" ")[2] for each in cluster.sent_requests() if each.endswith("?")]
     assert tried == ["n4?", "n5?", "n4?"]
 
 
@@ -149,9 +149,9 @@ def test_operator_fails_if_range_stops_responding_during_catch_up() -> None:
     cluster = Cluster(3, scheduling=False)
     cluster.groups[1].slow = {2}
     results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
-    cluster.live(5)
+    cluster.run_for(5)
     cluster.unresponsive_groups = {1}
-    cluster.live(CATCH_UP_SECONDS + COMMAND_ATTEMPTS * (COMMAND_TIMEOUT_SECONDS + 1) + 2 * COMMAND_TIMEOUT_SECONDS)
+    cluster.run_for(CATCH_UP_SECONDS + COMMAND_ATTEMPTS * (COMMAND_TIMEOUT_SECONDS + 1) + 2 * COMMAND_TIMEOUT_SECONDS)
     assert results == [False]
 
 

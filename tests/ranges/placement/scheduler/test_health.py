@@ -118,7 +118,7 @@ def test_status_shows_a_running_split_with_its_reason(size: int, load: int) -> N
     cluster.groups[1].scan_steps, cluster.groups[1].load_split_key = 4, b"\x10k"
     seen = []
     for _ in range(5):
-        cluster.live(0.5)
+        cluster.run_for(0.5)
         seen.append(cluster.call(GetClusterStatus()).splitting)
     assert set(seen) == {(), ((1, bool(load)),)}
     assert (seen[-1], cluster.call(GetClusterStatus()).ranges) == ((), 2)
@@ -133,7 +133,7 @@ def test_status_shows_a_pending_merge_across_leader_changes() -> None:
     pair.catalog.on_step_down()
     pair.become_leader(2)
     assert pair.call(GetClusterStatus()).merging == ((1, 2),)
-    pair.start(pair.driver.run(pair.catalog, 2))
+    pair.start(pair.controller.run(pair.catalog, 2))
     assert pair.call(GetClusterStatus()).merging == ()
 
 

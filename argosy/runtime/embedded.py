@@ -16,15 +16,16 @@ from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
 
-def make_core(node: LocalNode, nearest: bool) -> KvDatabase:
+def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT_SECONDS) -> KvDatabase:
     """Return a `KvDatabase` that shares the node's range cache and treats the node's replicas as the nearest."""
     routes, local_id = node.store.hooks.routes, node.identity.node
     assert isinstance(routes, RangeCache), "a node's route table must be a RangeCache"
     router = Router(routes, random.Random(os.urandom(16)).random, node.event_loop.clock.now)
     router.nearest_node = lambda nodes: local_id if local_id in nodes else 0
-    return KvDatabase(router, nearest=nearest)
+    return KvDatabase(router, timeout=timeout, nearest=nearest)
 
 
 @contextmanager

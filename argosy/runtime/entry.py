@@ -113,7 +113,7 @@ def open(
     from argosy.node.base.errors import DirectoryError
     from argosy.runtime.embedded import open_blocking
     from argosy.runtime.local_node import NodeOptions
-    from argosy.txn.protocol.config import retention_for
+    from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, retention_for
 
     if path == "" or is_address(path):
         raise DirectoryError(
@@ -128,9 +128,9 @@ def open(
     nearest = is_nearest(reads)
 
     def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
-        from argosy.runtime.trio_join import open_and_join
+        from argosy.runtime import async_entry
 
-        return open_and_join(options, nearest)
+        return async_entry.open_async(options, nearest, OPERATION_TIMEOUT_SECONDS)
 
     return DatabaseContext(lambda: open_blocking(options, nearest), open_async)
 
@@ -150,14 +150,14 @@ def connect(
     Entering raises `AddressError` if no node answers or the addresses lead to different clusters, and `Unavailable` if
     a node answers but the placement driver does not, for example after the loss of a quorum.
     """
-    from argosy.runtime.remote import connect_blocking
+    from argosy.runtime.remote import ClusterConnection, connect_blocking
 
     nearest = is_nearest(reads)
 
     def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
-        from argosy.runtime.trio import connect_trio
+        from argosy.runtime import async_entry
 
-        return connect_trio(addresses, tls_dir, nearest)
+        return async_entry.connect_async(lambda: ClusterConnection(addresses, tls_dir, nearest=nearest))
 
     return DatabaseContext(lambda: connect_blocking(addresses, tls_dir, nearest), open_async)
 

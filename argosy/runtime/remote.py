@@ -54,6 +54,7 @@ class ClusterConnection:
         self._seeds = seeds = list(dict.fromkeys(parse_address_list(addresses)))
         contexts = None if tls_dir is None else tls.TlsContexts(tls_dir, cert_name)
         self.addresses = addresses
+        self.connect_timeout = CONNECT_TIMEOUT_SECONDS
         self.clock = Clock()
         self._resolver = DnsResolver()
         self.client = Client(seeds, random.Random(os.urandom(16)).random)

@@ -4,7 +4,7 @@ The caller's tasks start coroutines, and background tasks do the I/O for them. T
 synchronous programs do not import trio, which takes longer than all their other imports.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any, TypeVar
 
@@ -20,8 +20,9 @@ from argosy.node.drivers.trio import TrioDriver
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime.embedded import make_core
 from argosy.runtime.local_node import LocalNode, NodeOptions
-from argosy.runtime.remote import CONNECT_TIMEOUT_SECONDS, ClusterConnection, StrPath
+from argosy.runtime.remote import ClusterConnection
 from argosy.runtime.trio_wait import PendingCalls, TrioFuture, background_tasks
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
 EXTRA_POLLS_MAX = 32  # additional reads of 256 KiB in one step
 T = TypeVar("T")
@@ -51,13 +52,15 @@ class EmbeddedTrioRunner:
 
 @asynccontextmanager
 @enable_ki_protection
-async def open_trio(options: NodeOptions, nearest: bool = False) -> AsyncIterator[AsyncDatabase]:
+async def open_trio(
+    options: NodeOptions, nearest: bool = False, timeout: float = OPERATION_TIMEOUT_SECONDS
+) -> AsyncIterator[AsyncDatabase]:
     """Start an embedded node and yield its `AsyncDatabase`. The node runs as a task until the block ends."""
     node = LocalNode(options, NodeSettings())
     runner = EmbeddedTrioRunner(TrioDriver(node.event_loop))
     try:
         async with background_tasks(runner.serve):
-            yield AsyncDatabase(make_core(node, nearest), runner)
+            yield AsyncDatabase(make_core(node, nearest, timeout), runner)
     finally:
         runner.pending_calls.fail_all(node.event_loop.stop_reason or CLOSED_MESSAGE)
         node.close()
@@ -93,7 +96,7 @@ class RemoteTrioRunner:
         """Wait for the placement driver's first reply. Raises `AddressError` or `Unavailable`."""
         connection, self._connected = self._connection, TrioFuture()
         connection.client.start_task(
-            connection.admin_request(GetTimestamps(1), CONNECT_TIMEOUT_SECONDS), self._connected.resolve
+            connection.admin_request(GetTimestamps(1), connection.connect_timeout), self._connected.resolve
         )
         connection.step(())
         await self._connected.wait()
@@ -145,11 +148,9 @@ class RemoteTrioRunner:
 
 @asynccontextmanager
 @enable_ki_protection
-async def connect_trio(
-    addresses: str, tls_dir: StrPath | None = None, nearest: bool = False
-) -> AsyncIterator[AsyncDatabase]:
+async def connect_trio(make_connection: Callable[[], ClusterConnection]) -> AsyncIterator[AsyncDatabase]:
     """Connect to a cluster and yield its `AsyncDatabase`. Raises `AddressError` or `Unavailable` on failure."""
-    connection = ClusterConnection(addresses, tls_dir, nearest=nearest)
+    connection = make_connection()
     runner = RemoteTrioRunner(connection)
     try:
         async with background_tasks(runner.send_loop, runner.receive_loop):

@@ -15,13 +15,15 @@ from argosy.runtime.trio import open_trio
 
 @asynccontextmanager
 @enable_ki_protection
-async def open_and_join(options: NodeOptions, nearest: bool) -> AsyncIterator[AsyncDatabase]:
+async def open_and_join(options: NodeOptions, nearest: bool, timeout: float) -> AsyncIterator[AsyncDatabase]:
     """Open a node. A node's start blocks the event loop, so each start makes only one attempt to join."""
     retries = JoinRetries(options.join_seconds)
     async with AsyncExitStack() as stack:
         while True:
             try:
-                database = await stack.enter_async_context(open_trio(replace(options, join_seconds=0.0), nearest))
+                database = await stack.enter_async_context(
+                    open_trio(replace(options, join_seconds=0.0), nearest, timeout)
+                )
                 break
             except JoinPending as failure:
                 pause = retries.pause_after(failure)

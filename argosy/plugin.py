@@ -26,7 +26,7 @@ class ClusterFactory:
         self.seed = seed
 
     def __call__(self, nodes: int = 3) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
-        """Return a simulated cluster to enter using `with` or `async with`. See `argosy.testing.cluster`."""
+        """Return a simulated cluster to enter using `with`, or `async with` under trio. See `argosy.testing.cluster`."""
         from argosy import testing
 
         return testing.cluster(nodes, self.seed)
@@ -45,8 +45,8 @@ Clusters = ClusterFactory  # An alias kept for backward compatibility.
 def argosy_cluster(request: pytest.FixtureRequest) -> ClusterFactory:
     """Provide simulated Argosy clusters that use this test's seed.
 
-    Use `with argosy_cluster(nodes=3) as cluster:`, the same with `async with`, or `argosy_cluster.run(main)`. See
-    `argosy.testing` for the cluster's methods.
+    Use `with argosy_cluster(nodes=3) as cluster:`, the same with `async with`, or `argosy_cluster.run(main)`. The
+    last two run only under trio, not under asyncio. See `argosy.testing` for the cluster's methods.
     """
     seed = request.node.stash[SEED_KEY] = _choose_seed(request)
     return ClusterFactory(seed)

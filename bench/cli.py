@@ -248,6 +248,23 @@ def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
 
 
+@main.command("async", short_help="Compare the async API under asyncio and trio.")
+@click.option("--tasks", default=64, type=click.IntRange(1, 4096), help="Run this many concurrent tasks.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each library this many times.")
+@seed_option
+@json_option
+def event_loops(tasks: int, seconds: float, runs: int, seed: int, as_json: bool) -> None:
+    """Compare gets and durable puts of the async API under asyncio and trio, in alternating runs.
+
+    The tasks share one database: first an embedded one, then a connection to a node in another process. Every value
+    read is verified. `cpu_us_per_request_all` is the CPU time of the process that runs the tasks.
+    """
+    from argosy.bench.scenarios.event_loops import run
+
+    run_and_print(as_json, lambda progress: run(tasks, seconds, runs, seed, progress))
+
+
 @main.command(short_help="Compare embedded SQL with SQLite.")
 @click.option("--seconds", default=1.0, type=SECONDS_TYPE, help="Make each run this long.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Measure each store this many times.")

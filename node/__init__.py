@@ -33,7 +33,7 @@ Packages:
 - `replica`: one replica, and the managers that a node's replicas share.
 - `admission`: limits on client requests, and on writes to nearly full disks.
 - `raftstore`: the store, which steps all replicas. Start reading at node/raftstore/store.py.
-- `drivers`: the event loop, and its trio and blocking drivers.
+- `drivers`: the event loop, and its trio, asyncio and blocking drivers.
 
 Liveness support is not persisted, and a node has one event loop. To use more cores, run several nodes on a machine and
 give them the same `host` label, which keeps the replicas of a range on different machines.

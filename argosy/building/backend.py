@@ -34,6 +34,8 @@ MESSAGE_CLASS_MARKER = "Message, frozen=True, tag="
 INTERPRETED = {
     "node/base/clock.py": "other code substitutes its own clocks",
     "node/base/codec.py": "fork and signal handling inspect its stack frames",
+    "node/drivers/asyncio.py": "signal handling inspects its stack frames",
+    "node/drivers/trio_client.py": "only passes control between trio and the client",
     "node/drivers/blocking.py": "signal handling inspects its stack frames",
     "node/base/interrupts.py": "signal handling inspects its stack frames",
     "node/transport/resolver.py": "not on a hot path",

@@ -7,7 +7,6 @@
 - `local_node`: startup and shutdown of a node in this process.
 - `wiring`: assembly of a node's store, state machines, services and background tasks.
 - `join`: the request by which a new node joins a cluster.
-- `trio`: the async API over an embedded node or a connection.
-- `trio_join`: retries of a join under trio.
-- `trio_wait`: futures and background tasks for trio.
+- `async_entry`: the entry points of the async API, which choose between asyncio and trio.
+- `aio`: the async API over an embedded node or a connection.
 """

@@ -3,7 +3,7 @@
 Programs that use Argosy get a cluster that fails on command (tests/argosy/testing/test_booking_example.py is a complete
 example):
 
-    with argosy.testing.cluster(nodes=3, seed=7) as c:            # `async with` gives the async API, for trio
+    with argosy.testing.cluster(nodes=3, seed=7) as c:            # `async with` gives the async API, trio only
         c.database[b"k"] = b"v"
         c.partition({1}, {2, 3})
         c.crash(c.leader(b"k"))
@@ -68,9 +68,18 @@ def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster,
     during which the cluster is frozen. Use `run` to simulate them too.
 
     Raises `Violation` at the end of the block if the database broke a guarantee, unless the block itself raised.
+    `async with` raises RuntimeError under asyncio, whose task order and clock the simulator cannot control.
     """
 
     def asynchronous() -> "AbstractAsyncContextManager[AsyncSimulatedCluster]":
+        from argosy.runtime.aio.host import running_library
+
+        if running_library() != "trio":
+            raise RuntimeError(
+                "the async API of the simulated cluster runs only under trio, not under asyncio; use "
+                "argosy.testing.run(main) or a plain `with` block, or test asyncio code against argosy.open(...) on a "
+                "temporary directory"
+            )
         from argosy.testing.controls import ReadyCluster
         from argosy.testing.trio_cluster import open_async_cluster
 

@@ -10,11 +10,12 @@ from typing import Any, TypeVar
 
 import trio
 import trio.testing
+from trio.lowlevel import enable_ki_protection
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.coroutine import Coro
-from argosy.runtime.trio_wait import TrioFuture, background_tasks
+from argosy.runtime.aio.trio import TrioFuture
 from argosy.testing.controls import (
     CALL_SECONDS_MAX,
     ClusterControls,
@@ -166,6 +167,30 @@ def deterministic_scheduling(seed: int) -> Iterator[None]:
     finally:
         trio_run._r.setstate(state)
         trio_run._ALLOW_DETERMINISTIC_SCHEDULING = ordered  # type: ignore[misc]
+
+
+@asynccontextmanager
+async def background_tasks(*tasks: Callable[[], Awaitable[None]]) -> AsyncIterator[None]:
+    """Run `tasks` in the background for the duration of the block.
+
+    The tasks are protected from KeyboardInterrupt, so Ctrl-C goes to the main task. A single exception is raised as
+    itself, not wrapped in an exception group.
+    """
+    try:
+        async with trio.open_nursery() as nursery:
+            for task in tasks:
+                nursery.start_soon(enable_ki_protection(task))
+            yield
+            nursery.cancel_scope.cancel()
+    except BaseExceptionGroup as group:
+        if len(group.exceptions) > 1:
+            raise
+        (error,) = group.exceptions
+        context = error.__context__
+        try:
+            raise error
+        finally:
+            error.__context__ = context  # Keep the nursery's exception group out of the traceback.
 
 
 @asynccontextmanager

@@ -24,8 +24,8 @@ from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
 from argosy.node.drivers.gc_tuning import GcTuner
 from argosy.runtime import remote
-from argosy.runtime.trio import RemoteTrioRunner
-from argosy.runtime.trio_wait import background_tasks
+from argosy.runtime.aio.lifetime import connected_runner
+from argosy.runtime.aio.trio import TrioHost
 from argosy.testing.workloads import Workload
 from argosy.txn.client.database import KvDatabase
 
@@ -42,13 +42,8 @@ ExecuteFn = Callable[[Operation], Awaitable[Any]]
 async def connect_client(address: str) -> AsyncIterator[ExecuteFn]:
     """Connect to the cluster and yield a function that runs operations. Ctrl-C is delivered only between steps."""
     connection = remote.ClusterConnection(address, None)
-    runner = RemoteTrioRunner(connection)
-    try:
-        async with background_tasks(runner.send_loop, runner.receive_loop):
-            await runner.wait_connected()
-            yield lambda operation: runner.run(operation(connection.core))
-    finally:
-        connection.close()
+    async with connected_runner(connection, TrioHost()) as runner:
+        yield lambda operation: runner.run(operation(connection.core))
 
 
 def prepare(cluster: ProcessCluster, workload: Workload) -> None:

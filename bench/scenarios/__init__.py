@@ -9,6 +9,7 @@
 - `failover`: the write outage after a leader is killed.
 - `idle`: the CPU and memory cost of idle ranges.
 - `embedded`: an embedded database compared with SQLite and LMDB.
+- `event_loops`: the async API under asyncio compared with trio.
 - `sql`: embedded SQL compared with SQLite.
 - `policy`: the scheduler on a model of a large cluster.
 - `simulator`: the speed of the simulator.

@@ -21,9 +21,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "msgspec": ("node/base/codec.py",),
     "trio": (
         "node/drivers/*",
-        "argosy/runtime/trio.py",
-        "argosy/runtime/trio_wait.py",
-        "argosy/runtime/trio_join.py",
+        "argosy/runtime/aio/trio.py",
         "argosy/testing/trio_cluster.py",
         *COMMAND_LINE,
     ),
@@ -65,7 +63,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "multiprocessing": (),
     "concurrent": (),
-    "asyncio": (),
+    "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "bench/*"),
     "subprocess": ("node/base/child_process.py", SHELL, "bench/*"),
     "signal": (
         "node/base/child_process.py",

@@ -6,14 +6,16 @@ import threading
 from contextlib import ExitStack
 from math import inf, nan
 
+import anyio
+import anyio.lowlevel
 import pytest
-import trio
 
 import argosy
 from argosy.bench.harness.processes import free_ports
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.runtime import join
 from argosy.runtime.join import JoinPending, JoinRetries
+from tests.argosy.event_loops import on_each_loop
 from tests.argosy.runtime.test_remote import address_of
 
 ANY_PORT = "127.0.0.1:0"
@@ -30,26 +32,26 @@ def no_retry(monkeypatch):
 
 
 def enter(context, api):
-    """Open the database with the sync or async API, and return the value of "key"."""
+    """Open the database with the sync API, or under asyncio or trio, and return the value of "key"."""
 
-    async def under_trio():
+    async def use():
         async with context as db:
             return await db.get("key")
 
-    if api == "async":
-        return trio.run(under_trio)
+    if api != "sync":
+        return anyio.run(use, backend=api)
     with context as db:
         return db.get("key")
 
 
-@pytest.mark.parametrize("api", ["sync", "async"])
+@pytest.mark.parametrize("api", ["sync", "asyncio", "trio"])
 def test_join_times_out_and_logs_its_reason_once(tmp_path, address, caplog, api):
     with pytest.raises(argosy.AddressError, match=rf"could not join within 1 s .*{address}: Connection refused"):
         enter(argosy.open(tmp_path, listen=ANY_PORT, join=address, join_seconds=1), api)
     assert len(caplog.messages) <= 1
 
 
-@pytest.mark.parametrize("api", ["sync", "async"])
+@pytest.mark.parametrize("api", ["sync", "asyncio", "trio"])
 def test_join_succeeds_when_the_cluster_starts_later(tmp_path, address, monkeypatch, api):
     def start_cluster(retries, failure):
         if not clusters and retries._seconds:
@@ -63,16 +65,26 @@ def test_join_succeeds_when_the_cluster_starts_later(tmp_path, address, monkeypa
         assert enter(argosy.open(tmp_path / "second", listen=ANY_PORT, join=address), api) == b"value"
 
 
+@on_each_loop
 async def test_other_tasks_run_during_the_wait_and_can_cancel_it(tmp_path, address, caplog):
     async def wait_forever():
         async with argosy.open(tmp_path, listen=ANY_PORT, join=address, join_seconds=inf):
             pytest.fail("there is no cluster to join")
 
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(wait_forever)
+    async with anyio.create_task_group() as group:
+        group.start_soon(wait_forever)
         while not caplog.messages:
-            await trio.lowlevel.checkpoint()
-        nursery.cancel_scope.cancel()
+            await anyio.lowlevel.checkpoint()
+        group.cancel_scope.cancel()
+
+
+@on_each_loop
+async def test_node_joins_through_a_node_of_the_same_event_loop(tmp_path, address):
+    """The first node can answer only if the attempt to join does not block the loop."""
+    async with argosy.open(tmp_path / "first", listen=address) as first:
+        await first.put("key", "value")
+        async with argosy.open(tmp_path / "second", listen=ANY_PORT, join=address) as second:
+            assert await second.get("key") == b"value"
 
 
 def test_reason_is_logged_when_new_and_then_every_minute(monkeypatch, caplog):

@@ -1,5 +1,6 @@
 """Tests that a client whose addresses lead to different clusters reports them instead of choosing one."""
 
+import asyncio
 import socket
 from contextlib import ExitStack
 
@@ -36,9 +37,15 @@ def sync_error(addresses):
     return str(raised.value)
 
 
-def async_error(addresses):
+def trio_error(addresses):
     with pytest.raises(argosy.AddressError) as raised:
         trio.run(argosy.connect(addresses).__aenter__)
+    return str(raised.value)
+
+
+def asyncio_error(addresses):
+    with pytest.raises(argosy.AddressError) as raised:
+        asyncio.run(argosy.connect(addresses).__aenter__())
     return str(raised.value)
 
 
@@ -54,7 +61,7 @@ def cli_error(addresses):
     return result.output
 
 
-@pytest.mark.parametrize("error_of", [sync_error, async_error, dbapi_error, cli_error])
+@pytest.mark.parametrize("error_of", [sync_error, trio_error, asyncio_error, dbapi_error, cli_error])
 def test_every_client_names_both_clusters(clusters, long_grace_period, error_of):
     first, second = clusters
     error = error_of(f"{first},127.0.0.1:{free_ports(1)[0]},{second}")

@@ -1,0 +1,84 @@
+"""Opening and closing of the async API's embedded node or connection, under either library.
+
+Closing never awaits, so it completes even in a task that is being cancelled.
+"""
+
+import os
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing
+from dataclasses import replace
+from functools import partial
+from types import TracebackType
+from typing import Generic, TypeVar
+
+from argosy.api.asynchronous import AsyncDatabase
+from argosy.node.base.config import NodeSettings
+from argosy.ranges.placement.protocol.messages import GetTimestamps
+from argosy.runtime.aio.host import Host
+from argosy.runtime.aio.runner import TaskRunner
+from argosy.runtime.embedded import make_core
+from argosy.runtime.join import JoinPending, JoinRetries
+from argosy.runtime.local_node import LocalNode, NodeOptions
+from argosy.runtime.remote import ClusterConnection
+
+T = TypeVar("T")
+
+
+class HostedContext(Generic[T]):
+    """A context manager that is bound to the event loop that enters it. Any task of that loop may exit it."""
+
+    def __init__(
+        self, find_host: Callable[[], Host], open_on: Callable[[Host], AbstractAsyncContextManager[T]]
+    ) -> None:
+        self._find_host = find_host
+        self._open_on = open_on
+
+    async def __aenter__(self) -> T:
+        self._host, self._pid = self._find_host(), os.getpid()
+        self._manager = self._open_on(self._host)
+        return await self._manager.__aenter__()
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> bool | None:
+        if self._pid == os.getpid() and not self._host.is_current() and self._host.is_running():
+            raise RuntimeError("the database is still in use by the event loop that opened it; close it in that loop")
+        return await self._manager.__aexit__(kind, error, trace)
+
+
+@asynccontextmanager
+async def open_node(options: NodeOptions, nearest: bool, timeout: float, host: Host) -> AsyncIterator[AsyncDatabase]:
+    """Start an embedded node and yield its database. Raises `NodeError` at the end if the node failed unnoticed."""
+    node = await _start_node(options, host)
+    with closing(node), closing(TaskRunner(node.event_loop, host)) as runner:
+        yield AsyncDatabase(make_core(node, nearest, timeout), runner)
+    if runner.unreported_failure is not None:
+        raise runner.unreported_failure
+
+
+async def _start_node(options: NodeOptions, host: Host) -> LocalNode:
+    """Start a node in a worker thread. A thread cannot be cancelled, so each start makes only one attempt to join."""
+    retries = JoinRetries(options.join_seconds)
+    start = partial(LocalNode, replace(options, join_seconds=0.0), NodeSettings())
+    while True:
+        try:
+            return await host.acquire_in_thread(start, LocalNode.close)
+        except JoinPending as failure:
+            pause = retries.pause_after(failure)
+        await host.sleep(pause)
+
+
+@asynccontextmanager
+async def open_connection(make_connection: Callable[[], ClusterConnection], host: Host) -> AsyncIterator[AsyncDatabase]:
+    """Connect to a cluster and yield its database. Raises `AddressError` or `Unavailable` on failure."""
+    connection = make_connection()
+    async with connected_runner(connection, host) as runner:
+        yield AsyncDatabase(connection.core, runner)
+
+
+@asynccontextmanager
+async def connected_runner(connection: ClusterConnection, host: Host) -> AsyncIterator[TaskRunner]:
+    """Yield a runner for `connection` after the placement driver's first reply, and close both at the end."""
+    with closing(connection), closing(TaskRunner(connection, host)) as runner:
+        await runner.run(connection.admin_request(GetTimestamps(1), connection.connect_timeout))
+        yield runner

@@ -1,0 +1,102 @@
+"""Runs the coroutines of a program's tasks on an embedded node or a connection, under either library."""
+
+import logging
+from typing import TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import AddressError, NodeError
+from argosy.node.base.fork import fork_registry
+from argosy.node.base.interrupts import uninterruptible
+from argosy.node.base.terminal import escape_control_chars
+from argosy.node.drivers.blocking import FORKED_MESSAGE, Drivable
+from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.runtime.aio.host import Host, Waiter
+
+WRONG_LOOP_MESSAGE = (
+    "the database was opened in another event loop; open or connect in each loop that needs it, or hand the call to "
+    "the original loop with asyncio.run_coroutine_threadsafe or trio.from_thread.run"
+)
+T = TypeVar("T")
+
+_log = logging.getLogger("argosy")
+
+
+class TaskRunner:
+    """A runner for the calls of all tasks of one host. It drives `loop` from its creation until `close`.
+
+    1. Once `loop` has stopped, every waiting and later call raises `NodeError`.
+    2. `unreported_failure` is the error of a loop that stopped by itself, until some call has raised it.
+    """
+
+    def __init__(self, loop: Drivable, host: Host) -> None:
+        self.unreported_failure: NodeError | None = None
+        self._loop = loop
+        self._host = host
+        self._waiters: set[Waiter] = set()
+        self._cause: BaseException | None = None
+        self._stopped = False
+        self._driver = host.drive(loop, self._on_stop)
+        fork_registry.add(self)
+
+    async def run(self, coroutine: Coro[T]) -> T:
+        """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
+        host = self._host
+        if not host.is_current():
+            raise RuntimeError(WRONG_LOOP_MESSAGE) if self._loop.stop_reason is None else self._stop_error()
+        waiter = host.waiter()
+        try:
+            await host.checkpoint()
+            if self._loop.stop_reason is not None:
+                self._on_stop(None)  # The driver may not have noticed yet.
+                self.unreported_failure = None
+                raise self._stop_error()
+            self._waiters.add(waiter)
+            self._start(coroutine, waiter)
+            value: T = await waiter.wait()
+            return value
+        finally:
+            self._waiters.discard(waiter)
+            coroutine.close()
+
+    def close(self) -> None:
+        """Stop the loop and fail the waiting calls. This does not wait, so a cancellation cannot interrupt it."""
+        fork_registry.discard(self)
+        self._loop.stop_reason = self._loop.stop_reason or CLOSED_MESSAGE
+        self._on_stop(None)
+
+    def release_after_fork(self) -> None:
+        """Fail all calls in a forked child. The driver is left alone, because the parent shares the host's selector."""
+        self._loop.stop_reason = FORKED_MESSAGE
+        self._stopped = True
+
+    @uninterruptible
+    def _start(self, coroutine: Coro[T], waiter: Waiter) -> None:
+        try:
+            if self._loop.spawn(coroutine, waiter.resolve):
+                self._driver.flush()
+        except BaseException as error:
+            self._on_stop(error)
+            if not isinstance(error, Exception):
+                raise
+
+    def _on_stop(self, cause: BaseException | None) -> None:
+        if self._stopped:
+            return
+        self._stopped, self._cause = True, cause
+        self._driver.stop()
+        loop = self._loop
+        never_connected = isinstance(cause, AddressError)  # A connection raises this without stopping.
+        loop.stop_reason = loop.stop_reason or str(cause)
+        for waiter in self._waiters:
+            waiter.resolve(None, self._stop_error())
+        if loop.stop_reason != CLOSED_MESSAGE and not never_connected:
+            _log.error("the database has stopped: %s", escape_control_chars(loop.stop_reason))
+            self.unreported_failure = None if self._waiters else self._stop_error()
+            loop.transport.disconnect_all()  # Peers need not wait for a timeout while the block stays open.
+
+    def _stop_error(self) -> NodeError:
+        if isinstance(self._cause, AddressError):
+            return self._cause
+        error = NodeError(self._loop.stop_reason)
+        error.__cause__ = self._cause
+        return error

@@ -26,7 +26,7 @@ class ClusterFactory:
         self.seed = seed
 
     def __call__(self, nodes: int = 3) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
-        """Return a simulated cluster to enter using `with`, or `async with` under trio. See `argosy.testing.cluster`."""
+        """Return a simulated cluster for `with`, or for `async with` under trio. See `argosy.testing.cluster`."""
         from argosy import testing
 
         return testing.cluster(nodes, self.seed)

@@ -33,6 +33,7 @@ class TrioClientDriver:
             task, self._sender = self._sender, None
             trio.lowlevel.reschedule(task)
 
+    @trio.lowlevel.enable_ki_protection  # A child task does not inherit its parent's protection from Ctrl-C.
     async def _send(self) -> None:
         loop = self._loop
         while loop.stop_reason is None:

@@ -88,7 +88,9 @@ def test_signal_ends_wait_and_node_can_join_later(start, number, status):
     read_until(start(two, "--join", one), "serving")
 
 
-@pytest.mark.parametrize("entry", ["with opening: pass", "trio.run(opening.__aenter__)", "asyncio.run(opening.__aenter__())"])
+@pytest.mark.parametrize(
+    "entry", ["with opening: pass", "trio.run(opening.__aenter__)", "asyncio.run(opening.__aenter__())"]
+)
 def test_ctrl_c_interrupts_join_in_embedded_node(spawn, tmp_path, entry):
     opening = f"argosy.open({str(tmp_path)!r}, listen='127.0.0.1:0', join={addresses(1)[0]!r}, join_seconds=3600)"
     program = spawn("-c", f"import argosy, asyncio, trio\nopening = {opening}\n{entry}")

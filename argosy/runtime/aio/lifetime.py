@@ -47,11 +47,13 @@ class HostedContext(Generic[T]):
 
 
 @asynccontextmanager
-async def open_node(options: NodeOptions, nearest: bool, timeout: float, host: Host) -> AsyncIterator[AsyncDatabase]:
+async def open_node(
+    options: NodeOptions, nearest: bool, operation_seconds: float, host: Host
+) -> AsyncIterator[AsyncDatabase]:
     """Start an embedded node and yield its database. Raises `NodeError` at the end if the node failed unnoticed."""
     node = await _start_node(options, host)
     with closing(node), closing(TaskRunner(node.event_loop, host)) as runner:
-        yield AsyncDatabase(make_core(node, nearest, timeout), runner)
+        yield AsyncDatabase(make_core(node, nearest, operation_seconds), runner)
     if runner.unreported_failure is not None:
         raise runner.unreported_failure
 

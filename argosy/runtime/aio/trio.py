@@ -122,7 +122,7 @@ class TrioHost:
 
     def checkpoint(self) -> Awaitable[None]:
         """Raise `trio.Cancelled` if the calling task has been cancelled."""
-        return checkpoint_if_cancelled()
+        return checkpoint_if_cancelled()  # noqa: ASYNC105 (the caller awaits it)
 
     async def sleep(self, seconds: float) -> None:
         """Let other tasks run for `seconds`."""

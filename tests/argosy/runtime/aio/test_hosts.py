@@ -31,7 +31,7 @@ async def main():
 asyncio.run(main())
 print("trio" in sys.modules)
 """
-    result = subprocess.run([sys.executable, "-X", "dev", "-c", code], capture_output=True, text=True, check=True)
+    result = subprocess.run([sys.executable, "-W", "error", "-c", code], capture_output=True, text=True, check=True)
     assert (result.stdout, result.stderr) == ("False\n", "")
 
 

@@ -23,6 +23,9 @@ from argosy.runtime.remote import ClusterConnection
 
 T = TypeVar("T")
 
+# A program may keep only the database that `__aenter__` returned. The garbage collector must not close it then.
+_entered: set[object] = set()
+
 
 class HostedContext(Generic[T]):
     """A context manager that is bound to the event loop that enters it. Any task of that loop may exit it."""
@@ -36,13 +39,16 @@ class HostedContext(Generic[T]):
     async def __aenter__(self) -> T:
         self._host, self._pid = self._find_host(), os.getpid()
         self._manager = self._open_on(self._host)
-        return await self._manager.__aenter__()
+        value = await self._manager.__aenter__()
+        _entered.add(self)
+        return value
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool | None:
         if self._pid == os.getpid() and not self._host.is_current() and self._host.is_running():
             raise RuntimeError("the database is still in use by the event loop that opened it; close it in that loop")
+        _entered.discard(self)
         return await self._manager.__aexit__(kind, error, trace)
 
 

@@ -1,6 +1,7 @@
 """Tests of how the async API fits into its event loop: the choice of library, batching, failures and interrupts."""
 
 import asyncio
+import gc
 import os
 import signal
 import subprocess
@@ -165,6 +166,18 @@ async def test_cancellation_during_the_start_releases_the_directory(tmp_path, mo
     assert started
     async with argosy.open(tmp_path) as db:
         await db.put("a", b"1")
+
+
+def test_database_that_is_never_exited_stays_open_until_its_loop_ends(opener):
+    async def main():
+        db = await opener().__aenter__()
+        gc.collect()
+        await db.put("a", b"1")
+        await db.put("a", b"2")
+
+    asyncio.run(main())
+    with opener() as db:
+        assert db["a"] == b"2"
 
 
 def interrupted():

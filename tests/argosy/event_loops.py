@@ -45,6 +45,11 @@ def on_each_loop(test):
     return pytest.mark.parametrize("library", ["asyncio", "trio"])(on_given_loop(test))
 
 
+def on_asyncio(test):
+    """Run an async test under asyncio only."""
+    return pytest.mark.parametrize("library", ["asyncio"])(on_given_loop(test))
+
+
 async def start_sleeping_call(group, db, reason):
     """Return once a task of `group` waits in a call. That call must fail with a `NodeError` that matches `reason`."""
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any, TypeVar
 
 from argosy.node.base.interrupts import defer_signals, restore_signals
@@ -85,6 +86,10 @@ class AsyncioHost:
     def drive(self, loop: Drivable, on_stop: StopCallback) -> AsyncioDriver:
         """Start running `loop` in callbacks."""
         return SignalSafeDriver(loop, on_stop)
+
+    def block_scope(self) -> AbstractContextManager[Callable[[], None]]:
+        """Return a context that does nothing. The task that entered the block may have ended or moved on."""
+        return nullcontext(lambda: None)
 
     def waiter(self) -> AsyncioWaiter:
         """Return a new waiter."""

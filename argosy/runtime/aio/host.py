@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractContextManager
 from typing import Any, Protocol, TypeVar
 
 from argosy.node.drivers.blocking import Drivable
@@ -47,6 +48,13 @@ class Host(Protocol):
 
     def drive(self, loop: Drivable, on_stop: StopCallback) -> Driver:
         """Start running `loop`. If it stops by itself, `on_stop` gets the exception that it raised, or None."""
+        ...
+
+    def block_scope(self) -> AbstractContextManager[Callable[[], None]]:
+        """Return a context for the block of an embedded node. It yields a function to call when the node fails.
+
+        Under trio that function cancels the block, as a failed child task cancels a nursery.
+        """
         ...
 
     def waiter(self) -> Waiter:

@@ -28,7 +28,7 @@ _entered: set[object] = set()
 
 
 class HostedContext(Generic[T]):
-    """A context manager that is bound to the event loop that enters it. Any task of that loop may exit it."""
+    """A context manager that is bound to the event loop that enters it."""
 
     def __init__(
         self, find_host: Callable[[], Host], open_on: Callable[[Host], AbstractAsyncContextManager[T]]
@@ -58,8 +58,12 @@ async def open_node(
 ) -> AsyncIterator[AsyncDatabase]:
     """Start an embedded node and yield its database. Raises `NodeError` at the end if the node failed unnoticed."""
     node = await _start_node(options, host)
-    with closing(node), closing(TaskRunner(node.event_loop, host)) as runner:
+    completed = False
+    with closing(node), host.block_scope() as cancel, closing(TaskRunner(node.event_loop, host, cancel)) as runner:
         yield AsyncDatabase(make_core(node, nearest, operation_seconds), runner)
+        completed = True
+    if not completed:  # The node's failure has cancelled the block.
+        raise runner.stop_error()
     if runner.unreported_failure is not None:
         raise runner.unreported_failure
 

@@ -1,6 +1,7 @@
 """Runs the coroutines of a program's tasks on an embedded node or a connection, under either library."""
 
 import logging
+from collections.abc import Callable
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -28,10 +29,11 @@ class TaskRunner:
     2. `unreported_failure` is the error of a loop that stopped by itself, until some call has raised it.
     """
 
-    def __init__(self, loop: Drivable, host: Host) -> None:
+    def __init__(self, loop: Drivable, host: Host, on_failure: Callable[[], None] = lambda: None) -> None:
         self.unreported_failure: NodeError | None = None
         self._loop = loop
         self._host = host
+        self._on_failure = on_failure
         self._waiters: set[Waiter] = set()
         self._cause: BaseException | None = None
         self._stopped = False
@@ -42,14 +44,14 @@ class TaskRunner:
         """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
         host = self._host
         if not host.is_current():
-            raise RuntimeError(WRONG_LOOP_MESSAGE) if self._loop.stop_reason is None else self._stop_error()
+            raise RuntimeError(WRONG_LOOP_MESSAGE) if self._loop.stop_reason is None else self.stop_error()
         waiter = host.waiter()
         try:
             await host.checkpoint()
             if self._loop.stop_reason is not None:
                 self._on_stop(None)  # The driver may not have noticed yet.
                 self.unreported_failure = None
-                raise self._stop_error()
+                raise self.stop_error()
             self._waiters.add(waiter)
             self._start(coroutine, waiter)
             value: T = await waiter.wait()
@@ -88,13 +90,15 @@ class TaskRunner:
         never_connected = isinstance(cause, AddressError)  # A connection raises this without stopping.
         loop.stop_reason = loop.stop_reason or str(cause)
         for waiter in self._waiters:
-            waiter.resolve(None, self._stop_error())
+            waiter.resolve(None, self.stop_error())
         if loop.stop_reason != CLOSED_MESSAGE and not never_connected:
             _log.error("the database has stopped: %s", escape_control_chars(loop.stop_reason))
-            self.unreported_failure = None if self._waiters else self._stop_error()
+            self.unreported_failure = None if self._waiters else self.stop_error()
             loop.transport.disconnect_all()  # Peers need not wait for a timeout while the block stays open.
+            self._on_failure()
 
-    def _stop_error(self) -> NodeError:
+    def stop_error(self) -> NodeError:
+        """Return the error that says why the loop has stopped."""
         if isinstance(self._cause, AddressError):
             return self._cause
         error = NodeError(self._loop.stop_reason)

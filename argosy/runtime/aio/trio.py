@@ -1,6 +1,7 @@
 """The host interface for trio, including its guest mode and anyio's trio backend."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Generic, TypeVar
 
 import trio
@@ -66,8 +67,7 @@ class TrioFuture(Generic[T]):
 class SystemTaskDriver:
     """A driver in trio system tasks.
 
-    A nursery would tie the database to the task that opened it. It would also be cancelled together with the block,
-    so that a shielded cleanup could no longer use the database.
+    A nursery would be cancelled together with the block, so that a shielded cleanup could no longer use the database.
     """
 
     def __init__(self, loop: Drivable, on_stop: StopCallback) -> None:
@@ -115,6 +115,12 @@ class TrioHost:
     def drive(self, loop: Drivable, on_stop: StopCallback) -> SystemTaskDriver:
         """Start running `loop` in system tasks."""
         return SystemTaskDriver(loop, on_stop)
+
+    @contextmanager
+    def block_scope(self) -> Iterator[Callable[[], None]]:
+        """Yield a function that cancels the block. The task that enters the block must also leave it."""
+        with trio.CancelScope() as scope:
+            yield scope.cancel
 
     def waiter(self) -> TrioFuture[Any]:
         """Return a new waiter."""

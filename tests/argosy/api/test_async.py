@@ -11,7 +11,7 @@ import argosy
 from argosy.bench.harness.processes import free_ports
 from argosy.node.base.coroutine import Sleep
 from argosy.node.base.errors import AddressError, DirectoryError, NodeError
-from tests.argosy.event_loops import on_each_loop, on_given_loop, start_sleeping_call
+from tests.argosy.event_loops import on_asyncio, on_each_loop, on_given_loop, start_sleeping_call
 
 
 @on_each_loop
@@ -200,7 +200,7 @@ async def test_shielded_cleanup_can_use_the_database_of_a_cancelled_block(opener
                 assert await db.get("clean") == b"1"
 
 
-@on_each_loop
+@on_asyncio
 async def test_database_is_entered_used_and_exited_in_different_tasks(opener):
     async def enter():
         opened.append(await stack.enter_async_context(opener()))

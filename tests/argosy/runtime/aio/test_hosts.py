@@ -19,7 +19,7 @@ from argosy.node.base.coroutine import Sleep
 from argosy.node.protocol.events import FrameKind
 from argosy.node.transport.transport import Transport
 from argosy.runtime.aio import lifetime
-from tests.argosy.event_loops import on_each_loop, run_under, start_sleeping_call
+from tests.argosy.event_loops import on_asyncio, on_each_loop, run_under, start_sleeping_call
 from tests.argosy.runtime.test_fork import fork_child
 
 
@@ -126,7 +126,21 @@ def break_node(db, monkeypatch):
     transport.wake()
 
 
-@on_each_loop
+@pytest.mark.parametrize("waiting_call", [False, True])
+async def test_node_failure_cancels_the_block_under_trio(tmp_path, monkeypatch, waiting_call):
+    with trio.fail_after(60):
+        async with trio.open_nursery() as nursery:
+            with pytest.raises(argosy.NodeError, match="ZeroDivisionError"):
+                async with argosy.open(tmp_path) as db:
+                    if waiting_call:
+                        await start_sleeping_call(nursery, db, "ZeroDivisionError")
+                    break_node(db, monkeypatch)
+                    await trio.sleep_forever()
+    with pytest.raises(argosy.NodeError, match="ZeroDivisionError"):
+        await db.get("a")
+
+
+@on_asyncio
 async def test_failure_fails_pending_and_later_calls(db, monkeypatch):
     with anyio.fail_after(60):
         async with anyio.create_task_group() as group:

@@ -15,7 +15,10 @@ bytes, and text is encoded as UTF-8. A valid operation can fail in three ways:
 - `OutcomeUnknown`: the transaction may have committed.
 - `Unavailable`: the cluster did not respond in time, and nothing was written.
 
-A `NodeError` means that a database could not be opened, or that its node has stopped.
+A `NodeError` means that a database could not be opened, or that its node has stopped. `ArgosyError` is the base class
+of all of these.
+
+`db.mapping(name)` stores Python objects instead of bytes. `pack` and `unpack` are the encoding of its keys.
 """
 
 import sys
@@ -31,26 +34,49 @@ if not __debug__:
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
     from argosy.api.decorator import transactional
+    from argosy.api.mapping.asynchronous import AsyncObjectMapping
+    from argosy.api.mapping.keys import pack, unpack
+    from argosy.api.mapping.sync import ObjectMapping
     from argosy.api.sync import Database, Transaction
-    from argosy.node.base.errors import AddressError, DirectoryError, NodeError
+    from argosy.node.base.errors import (
+        AddressError,
+        ArgosyError,
+        CorruptionError,
+        DirectoryError,
+        DirectoryInUse,
+        DiskError,
+        NodeError,
+    )
     from argosy.runtime.entry import connect, open
-    from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
+    from argosy.txn.protocol.errors import Aborted, BadInput, BadType, DecodeError, OutcomeUnknown, Unavailable
+
+    __version__: str
 
 __all__ = [
     "Aborted",
     "AddressError",
+    "ArgosyError",
     "AsyncDatabase",
+    "AsyncObjectMapping",
     "AsyncTransaction",
     "BadInput",
+    "BadType",
+    "CorruptionError",
     "Database",
+    "DecodeError",
     "DirectoryError",
+    "DirectoryInUse",
+    "DiskError",
     "NodeError",
+    "ObjectMapping",
     "OutcomeUnknown",
     "Transaction",
     "Unavailable",
     "connect",
     "open",
+    "pack",
     "transactional",
+    "unpack",
 ]
 
 # This module runs before every other one, also in a node's helper processes, which do not need the client API.
@@ -59,14 +85,27 @@ _EXPORTS = {
     "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
     "argosy.api.sync": ("Database", "Transaction"),
     "argosy.api.decorator": ("transactional",),
-    "argosy.node.base.errors": ("AddressError", "DirectoryError", "NodeError"),
+    "argosy.api.mapping.asynchronous": ("AsyncObjectMapping",),
+    "argosy.api.mapping.keys": ("pack", "unpack"),
+    "argosy.api.mapping.sync": ("ObjectMapping",),
+    "argosy.node.base.errors": (
+        "AddressError",
+        "ArgosyError",
+        "CorruptionError",
+        "DirectoryError",
+        "DirectoryInUse",
+        "DiskError",
+        "NodeError",
+    ),
     "argosy.runtime.entry": ("connect", "open"),
-    "argosy.txn.protocol.errors": ("Aborted", "BadInput", "OutcomeUnknown", "Unavailable"),
+    "argosy.txn.protocol.errors": ("Aborted", "BadInput", "BadType", "DecodeError", "OutcomeUnknown", "Unavailable"),
 }
 
 if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.
 
     def __getattr__(name: str) -> object:
+        if name == "__version__":
+            return globals().setdefault(name, import_module("argosy.api.version").find_version())
         if name not in __all__:
             raise AttributeError(f"module 'argosy' has no attribute {name!r}")
         # All names are loaded together, so that a later `except argosy.Aborted` never has to import anything.
@@ -75,4 +114,4 @@ if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getat
         return globals()[name]
 
     def __dir__() -> list[str]:
-        return sorted({*globals(), *__all__})
+        return sorted({*globals(), *__all__, "__version__"})

@@ -4,7 +4,9 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 
 - `sync`: `Database` and `Transaction`.
 - `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for trio.
+- `mapping/`: mappings of Python objects, and the encodings of their keys and values.
 - `decorator`: the `transactional` decorator.
 - `retry`: backoff and deadline for retrying aborted transactions.
 - `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.
+- `version`: the lookup of `argosy.__version__`.
 """

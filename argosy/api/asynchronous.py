@@ -9,6 +9,9 @@ from contextlib import asynccontextmanager
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_rows
+from argosy.api.mapping.asynchronous import AsyncObjectMapping
+from argosy.api.mapping.rows import RowFormat
+from argosy.api.mapping.values import CodecChoice
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
@@ -36,6 +39,14 @@ class AsyncKeyValueBase:
 
     def _read_txn(self) -> KvTransaction:
         """Return the transaction whose snapshot serves a multi-key read."""
+        raise NotImplementedError
+
+    async def _atomically(self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
+        """Await `function` with this transaction, or on a database with a new one that is committed and retried."""
+        raise NotImplementedError
+
+    async def _write(self, key: bytes, value: bytes | None) -> None:
+        """Set a key, or delete it if `value` is None. Unlike `put`, this is awaited on a transaction too."""
         raise NotImplementedError
 
     @overload
@@ -82,6 +93,22 @@ class AsyncKeyValueBase:
             else:
                 first = page.resume_key
 
+    async def count(
+        self, start: BytesOrStr = b"", end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
+    ) -> int:
+        """Return the number of keys that `scan` would yield, from one snapshot.
+
+        The ranges count their own keys, so no keys or values are transferred. The time still grows with their number.
+        """
+        return await self._runner.run(self._read_txn().count(*as_span(start, end, prefix)))
+
+    def mapping(self, name: str, *, codec: CodecChoice = "cbor") -> AsyncObjectMapping:
+        """Return the mapping of Python objects called `name`. It need not be created first.
+
+        `codec` encodes the values. It is "cbor", "json", or an object with `dumps` and `loads`.
+        """
+        return AsyncObjectMapping(self, RowFormat(name, codec))
+
 
 class AsyncTransaction(AsyncKeyValueBase):
     """A transaction, which reads one snapshot plus its own writes. The commit applies its writes atomically."""
@@ -92,6 +119,12 @@ class AsyncTransaction(AsyncKeyValueBase):
 
     def _read_txn(self) -> KvTransaction:
         return self._txn
+
+    async def _atomically(self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
+        return await function(self)
+
+    async def _write(self, key: bytes, value: bytes | None) -> None:
+        self._txn.write_many({key: value})
 
     @property
     def timestamp(self) -> int:
@@ -125,6 +158,12 @@ class AsyncDatabase(AsyncKeyValueBase):
     def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
+    async def _atomically(self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
+        return await self.run(function)
+
+    async def _write(self, key: bytes, value: bytes | None) -> None:
+        await (self.delete(key) if value is None else self.put(key, value))
+
     async def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
         """Set `key` to `value`."""
         await self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
@@ -143,7 +182,7 @@ class AsyncDatabase(AsyncKeyValueBase):
         attempt = self._core.begin()
         try:
             yield AsyncTransaction(attempt, self._runner)
-            await self._runner.run(attempt.commit())
+            await self._runner.run(attempt.commit(find_conflict=True))
         finally:
             attempt.rollback()
 
@@ -180,7 +219,7 @@ class AsyncDatabase(AsyncKeyValueBase):
             attempt = retries.begin()
             try:
                 result = await function(AsyncTransaction(attempt, self._runner), *arguments, **named)
-                await self._runner.run(attempt.commit())
+                await self._runner.run(attempt.commit(find_conflict=True))
                 return result
             except Aborted as error:
                 pause = retries.backoff_or_raise(attempt, error)

@@ -11,6 +11,9 @@ from inspect import iscoroutine, isgeneratorfunction
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_rows
+from argosy.api.mapping.rows import RowFormat
+from argosy.api.mapping.sync import ObjectMapping
+from argosy.api.mapping.values import CodecChoice
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro, Send
 from argosy.ranges.routing.router import Router
@@ -64,6 +67,10 @@ class KeyValueBase:
         """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
+    def _atomically(self, function: Callable[["Transaction"], T]) -> T:
+        """Call `function` with this transaction, or on a database with a new one that is committed and retried."""
+        raise NotImplementedError
+
     def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
         return self._runner.run(self._read_txn().get_many(as_keys(keys)))
@@ -96,6 +103,20 @@ class KeyValueBase:
             else:
                 first = page.resume_key
 
+    def count(self, start: BytesOrStr = b"", end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None) -> int:
+        """Return the number of keys that `scan` would yield, from one snapshot.
+
+        The ranges count their own keys, so no keys or values are transferred. The time still grows with their number.
+        """
+        return self._runner.run(self._read_txn().count(*as_span(start, end, prefix)))
+
+    def mapping(self, name: str, *, codec: CodecChoice = "cbor") -> ObjectMapping:
+        """Return the mapping of Python objects called `name`. It need not be created first.
+
+        `codec` encodes the values. It is "cbor", "json", or an object with `dumps` and `loads`.
+        """
+        return ObjectMapping(self, RowFormat(name, codec))
+
     def __getitem__(self, key: BytesOrStr) -> bytes:
         value = self.get(key)
         if value is None:
@@ -123,6 +144,9 @@ class Transaction(KeyValueBase):
 
     def _read_txn(self) -> KvTransaction:
         return self._txn
+
+    def _atomically(self, function: Callable[["Transaction"], T]) -> T:
+        return function(self)
 
     @property
     def timestamp(self) -> int:
@@ -169,6 +193,9 @@ class Database(KeyValueBase):
     def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
+    def _atomically(self, function: Callable[[Transaction], T]) -> T:
+        return self.run(function)
+
     def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
         """Set `key` to `value`."""
         self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
@@ -187,7 +214,7 @@ class Database(KeyValueBase):
         attempt = self._core.begin()
         try:
             yield Transaction(attempt, self._runner)
-            self._runner.run(attempt.commit())
+            self._runner.run(attempt.commit(find_conflict=True))
         finally:
             attempt.rollback()
 
@@ -232,7 +259,7 @@ class Database(KeyValueBase):
                         f"{function} is an async function; open the database with `async with` and use `await "
                         "db.run(...)`"
                     )
-                self._runner.run(attempt.commit())
+                self._runner.run(attempt.commit(find_conflict=True))
                 return result
             except Aborted as error:
                 pause = retries.backoff_or_raise(attempt, error)

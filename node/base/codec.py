@@ -6,6 +6,9 @@ here four times. `typed_decoder` does the same for values without a class.
 
 Plain values are written rarely and may stay on disk for years. They are encoded as CBOR. The decoder rejects maps, CBOR
 tags, indefinite lengths and deep nesting, with which a small input could take a lot of memory.
+
+Objects are the values of a user's mapping. They are CBOR too, and may hold maps and most tags. Every call into cbor2 is
+in this module, where the fork and signal handlers recognize it (node/base/interrupts.py).
 """
 
 import os
@@ -202,3 +205,45 @@ def _reject_map(*_: Any) -> Any:
 # The tags that cbor2 decodes by default: dates, big numbers, shared references, regular expressions and others.
 _BUILTIN_TAGS = (0, 1, 2, 3, 4, 5, 25, 28, 29, 30, 35, 36, 37, 52, 54, 100, 256, 258, 260, 261, 1004, 43_000, 55_799)
 _REJECTED_TAGS = dict.fromkeys(_BUILTIN_TAGS, _reject_tag)
+
+
+# Decimals and fractions are built from integers in quadratic time.
+OBJECT_INTEGER_BYTES_MAX = 4_096
+
+
+def encode_object(value: object) -> bytes:
+    """Encode any value that cbor2 supports. The caller must have limited its depth."""
+    return cbor2.dumps(value)
+
+
+def decode_object(body: bytes, depth_max: int) -> Any:
+    """Decode the output of `encode_object`. Raises `ValueError`."""
+    try:
+        value, sentinel = cbor2.loads(
+            b"".join((_PAIR_HEADER, body, _ENCODED_SENTINEL)), semantic_decoders=_OBJECT_TAGS, max_depth=depth_max + 1
+        )
+    except cbor2.CBORDecodeError as error:
+        if error.__cause__ is not None and not isinstance(error.__cause__, Exception):
+            raise error.__cause__ from None  # cbor2 wraps even a KeyboardInterrupt.
+        raise ValueError(str(error.__cause__ or error)) from error
+    if sentinel != _SENTINEL:
+        raise ValueError("the bytes are not exactly one CBOR value")
+    return value
+
+
+def _decode_magnitude(digits: bytes, _: bool) -> int:
+    if type(digits) is not bytes or len(digits) > OBJECT_INTEGER_BYTES_MAX:
+        raise ValueError(f"an integer can have at most {OBJECT_INTEGER_BYTES_MAX} bytes")
+    return int.from_bytes(digits, "big")
+
+
+def _reject_costly_tag(*_: Any) -> Any:
+    raise ValueError("shared references, regular expressions and MIME messages are not supported")
+
+
+# References let a small input stand for a huge or cyclic value. Tags 35 and 36 would run a parser on the input.
+_OBJECT_TAGS: dict[int, Callable[[Any, bool], Any]] = {
+    2: _decode_magnitude,
+    3: lambda digits, immutable: -1 - _decode_magnitude(digits, immutable),
+    **dict.fromkeys((25, 28, 29, 35, 36, 256), _reject_costly_tag),
+}

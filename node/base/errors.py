@@ -1,7 +1,11 @@
-"""Exceptions of the node layer, raised when a node cannot start or must stop.
+"""The base class of all errors, and the exceptions raised when a node cannot start or must stop.
 
 Expected outcomes of requests are replies, not exceptions. The errors of transactions are in txn/protocol/errors.py.
 """
+
+from typing import Any, TypeVar
+
+ErrorClass = TypeVar("ErrorClass", bound=type[Exception])
 
 # The advice that ends every report of damaged storage. A node cannot tell whether it holds the only copy of some data,
 # so the advice must never be to delete or overwrite anything.
@@ -12,22 +16,49 @@ RECOVERY_ADVICE = (
 )
 
 
-class NodeError(Exception):
+def public(error_class: ErrorClass) -> ErrorClass:
+    """Make tracebacks and pickles name an exception as `argosy.<name>`. It must be listed in `argosy.__all__`."""
+    error_class.__module__ = "argosy"
+    return error_class
+
+
+@public
+class ArgosyError(Exception):
+    """The base class of all errors that Argosy defines.
+
+    Code that can continue after a failed operation must not catch this class, because it includes `NodeError`.
+    """
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Support pickling. The default calls the constructor with `args`, which fails if a subclass takes others."""
+        return _restore_error, (type(self), self.args), vars(self)
+
+
+def _restore_error(error_class: type[ArgosyError], arguments: tuple[object, ...]) -> ArgosyError:
+    return error_class.__new__(error_class, *arguments)
+
+
+@public
+class NodeError(ArgosyError):
     """A node cannot start or continue. The message says what happened, where, and what to do."""
 
 
+@public
 class DirectoryError(NodeError):
     """The data directory belongs to another cluster or node, is in use, or was written by a newer version."""
 
 
+@public
 class DirectoryInUse(DirectoryError):
     """The data directory is already open, in this process or another."""
 
 
+@public
 class DiskError(NodeError):
     """A disk operation failed or lost data. The node stops, because its storage cannot be trusted."""
 
 
+@public
 class CorruptionError(DiskError):
     """Stored data failed a checksum or a structural check. `problem` is the finding alone, without advice."""
 
@@ -48,5 +79,6 @@ class VersionMismatch(Malformed):
     """The peer sends frames of another protocol version."""
 
 
+@public
 class AddressError(NodeError):
     """An address cannot be used: the port is taken, the name does not resolve, or no node answers."""

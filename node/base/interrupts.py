@@ -30,7 +30,9 @@ DEFERRED_SIGNALS = (
     signal.SIGUSR1,
     signal.SIGUSR2,
 )
-CODEC_FUNCTIONS = frozenset(each.__code__ for each in (codec.encode_plain, codec.decode_plain))
+CODEC_FUNCTIONS = frozenset(
+    each.__code__ for each in (codec.encode_plain, codec.decode_plain, codec.encode_object, codec.decode_object)
+)
 Method = TypeVar("Method", bound=Callable[..., Any])
 _WEAKSET_CALLBACK: CodeType = vars(WeakSet())["_remove"].__code__  # Python calls this when a member is collected.
 _uninterruptible_code: set[CodeType] = set()

@@ -170,6 +170,9 @@ class Tag:
     QUERY_INTENT: Final = 141
     SCAN_INTENTS: Final = 142
 
+    # txn/requests/count.py
+    COUNT_REQUEST: Final = 197
+
     # txn/protocol/replies.py
     COMMITTED: Final = 144
     TXN_ABORTED: Final = 145
@@ -191,12 +194,16 @@ class Tag:
     QUERY_INTENT_RESPONSE: Final = 161
     SCAN_INTENTS_RESPONSE: Final = 162
     REFRESH_RESUME: Final = 165
+    COUNT_RESPONSE: Final = 198
 
     # txn/requests/follower_read.py
     FOLLOWER_QUERY: Final = 163
     FOLLOWER_READ_INDEX: Final = 164
+    FOLLOWER_COUNT: Final = 199
 
     # txn/protocol/commit_request.py
     COMMIT_REQUEST: Final = 176
     COMMIT_CHUNK: Final = 177
     AMBIGUOUS_COMMIT: Final = 178
+    GET_CONFLICT_KEY: Final = 200
+    CONFLICT_KEY_RESPONSE: Final = 201

@@ -21,7 +21,9 @@ CLIENT_TAGS: Final = frozenset(
         # Reads
         Tag.READ_REQUEST,
         Tag.SCAN_REQUEST,
+        Tag.COUNT_REQUEST,
         Tag.FOLLOWER_QUERY,
+        Tag.FOLLOWER_COUNT,
         # Writes
         Tag.PUT,
         Tag.ONE_PHASE_COMMIT,
@@ -32,6 +34,7 @@ CLIENT_TAGS: Final = frozenset(
         Tag.PUT_TXN_RECORD,
         Tag.CHECK_TXN_STATUS,
         Tag.QUERY_INTENT,
+        Tag.GET_CONFLICT_KEY,
         # Admin queries
         Tag.GET_DRAIN_PROGRESS,
         Tag.LIST_NODES,

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import NodeError
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.catalog import Table, all_tables
@@ -32,6 +33,8 @@ class CatalogCache:
         """Try to update the cache. If the cluster does not respond quickly, keep the old tables."""
         try:
             self._run(self._reload(self._database.begin()))
+        except NodeError:
+            raise
         except ArgosyError:
             pass
 

@@ -93,7 +93,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "secrets": (),
-    "uuid": (),
+    "uuid": ("argosy/api/mapping/keys.py",),  # only the type; it generates none
     # modules that can execute data as code, and another database
     "pickle": (),
     "shelve": (),

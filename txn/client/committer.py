@@ -19,7 +19,13 @@ from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.protocol.commit_request import CHUNK_BYTES_MAX, CommitChunk, CommitRequest
+from argosy.txn.protocol.commit_request import (
+    CHUNK_BYTES_MAX,
+    CommitChunk,
+    CommitRequest,
+    ConflictKeyResponse,
+    GetConflictKey,
+)
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, REFRESH_SPAN_KEYS_MAX, SPANS_MAX, TXN_LIVENESS_SECONDS
 from argosy.txn.protocol.errors import QUORUM_HINT, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import (
@@ -75,7 +81,7 @@ class CommitSet:
     """The read set and write set of a transaction.
 
     `reads` and `writes` are sorted by key, and `writes` is not empty. `scanned_rows` is the number of rows found in
-    `spans`.
+    `spans`. With `find_conflict`, an abort by the coordinator costs one more request, which fetches `Aborted.key`.
     """
 
     start_ts: int
@@ -84,6 +90,7 @@ class CommitSet:
     spans: tuple[Span, ...]
     writes: tuple[KeyWrite, ...]
     scanned_rows: int = 0
+    find_conflict: bool = False
 
     @property
     def size(self) -> int:
@@ -146,7 +153,7 @@ class TxnCommitter:
         router, first, start_ts = self._router, commit_set.writes[0][0], commit_set.start_ts
         result, min_commit_ts, contended = SendResult(), start_ts, False
         reads, spans, writes = commit_set.reads, commit_set.spans, commit_set.writes
-        rpc_timeout = write_timeout(len(writes))
+        rpc_timeout, conflict_key = write_timeout(len(writes)), first if len(writes) == 1 else None
         while True:
             message = OnePhaseCommit(txn_id, start_ts, commit_set.priority, min_commit_ts, reads, spans, writes)
             remaining = deadline - router.now()
@@ -163,8 +170,8 @@ class TxnCommitter:
                     contended = True
                     # Without a fresh timestamp, retrying with the old one is slower but still safe (rule C1).
                     min_commit_ts = (yield from router.get_timestamps()) or min_commit_ts
-                case Locked():
-                    contended = True
+                case Locked(intent):
+                    contended, conflict_key = True, intent.key
                 case OnePhaseRejected() | DiskFull(_, True):  # Two-phase commit can split the writes.
                     if not result.ambiguous:
                         return txn_id, 0
@@ -184,7 +191,7 @@ class TxnCommitter:
                     if not (yield from self._is_single_range(commit_set, deadline)):
                         return txn_id, 0
                 case _:
-                    raise write_error(result, contended)
+                    raise write_error(result, contended, conflict_key)
 
     def _query_after_range_change(
         self, commit_set: CommitSet, txn_id: bytes, range_version: int, deadline: float
@@ -252,6 +259,8 @@ class TxnCommitter:
                     return reply.commit_ts
                 if reply is None or router.now() - started_at >= TXN_LIVENESS_SECONDS:
                     self._avoided_until[node] = router.now() + AVOID_COORDINATOR_SECONDS
+                if type(reply) is TxnAborted and commit_set.find_conflict:
+                    raise (yield from self._explain_abort(node, txn_id))
                 if type(reply) not in NOT_STARTED_REPLIES:
                     commit_ts = yield from self._determine_outcome(
                         commit_set, txn_id, reply, deadline, liveness_timeout
@@ -292,6 +301,14 @@ class TxnCommitter:
         if reply is None:
             router.record_failure(descriptor, node, None)  # Another node may know the outcome.
         return reply, liveness_timeout
+
+    def _explain_abort(self, node: int, txn_id: bytes) -> Coro[Aborted]:
+        """Return the error for a commit that its coordinator aborted, with the conflicting key if that node has one."""
+        reply = yield Send(node, 0, 0, GetConflictKey(txn_id), RPC_TIMEOUT_SECONDS)
+        if type(reply) is not ConflictKeyResponse or reply.key is None:
+            return _abort_error(TxnAborted())
+        key = reply.key[1:]  # Strip the keyspace prefix.
+        return Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
 
     def _choose_coordinator(self, descriptor: RangeDescriptor) -> int:
         """Return the leader of the primary's range, or another node with a replica if the leader is being avoided."""
@@ -391,10 +408,11 @@ def _abort_error(reply: Any) -> Aborted:
     )
 
 
-def write_error(result: SendResult, contended: bool) -> Exception:
+def write_error(result: SendResult, contended: bool, conflict_key: bytes | None) -> Exception:
     """Return the error for a write that timed out or was rejected by a full disk.
 
     The outcome is unknown if any attempt went unanswered (rule F2). Otherwise nothing was written (rule F3).
+    `conflict_key` is the range key on which a contended write waited, if it is known.
     """
     if type(result.reply) is DiskFull:
         if result.ambiguous:
@@ -409,9 +427,12 @@ def write_error(result: SendResult, contended: bool) -> Exception:
     if result.reason:
         return Unavailable(f"{result.reason}; nothing was written")
     if contended:
+        key = None if conflict_key is None else conflict_key[1:]
+        where = "" if key is None else f" on key {key!r}"
         return Aborted(
-            "transaction aborted because it conflicted with other transactions until it timed out; retry the "
-            "transaction"
+            f"transaction aborted because it conflicted with other transactions{where} until it timed out; retry the "
+            "transaction",
+            key,
         )
     return Unavailable(f"the range's leader did not respond in time and nothing was written; {QUORUM_HINT}")
 

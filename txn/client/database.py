@@ -229,7 +229,7 @@ class KvDatabase:
                         SendResult(),
                     )
                 case None | DiskFull():
-                    raise write_error(result, contended)
+                    raise write_error(result, contended, message.key)
                 case _:
                     # Locked and TimestampPushed changed nothing, so resend the same message (rule F1).
                     contended = True
@@ -268,6 +268,10 @@ class KvDatabase:
     ) -> Coro[list[Row]]:
         """Return up to `limit` rows with start <= key < end, from one snapshot. An `end` of None is unbounded."""
         return self.begin().scan(start, end, limit, reverse)
+
+    def count(self, start: bytes = b"", end: bytes | None = None) -> Coro[int]:
+        """Return the number of keys with start <= key < end, in one snapshot. An `end` of None is unbounded."""
+        return self.begin().count(start, end)
 
     def run(self, body: Callable[[KvTransaction], Coro[T]], timeout: float | None = None) -> Coro[T]:
         """Run `body` in a transaction and commit. Only Aborted is retried, with the original priority."""

@@ -10,8 +10,9 @@ from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse, ScanResponse
-from argosy.txn.requests.follower_read import FollowerQuery
+from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse
+from argosy.txn.requests.count import CountRequest
+from argosy.txn.requests.follower_read import FollowerCount, FollowerQuery
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 
@@ -37,11 +38,12 @@ class ReplicaSelector:
         descriptor = router.range_cache.find(key)
         node = 0 if descriptor is None else self._choose(descriptor)
         if descriptor is not None and node:
-            started_at, request = router.now(), FollowerQuery(message, self._stale_read)
+            wrapper: Any = FollowerCount if type(message) is CountRequest else FollowerQuery
+            started_at, request = router.now(), wrapper(message, self._stale_read)
             reply = yield Send(
                 node, descriptor.group_id, descriptor.range_version, request, min(RPC_TIMEOUT_SECONDS, timeout)
             )
-            if isinstance(reply, ReadResponse | ScanResponse | BelowSafePoint):
+            if isinstance(reply, ReadResponse | ScanResponse | CountResponse | BelowSafePoint):
                 return SendResult(reply, 0, descriptor.range_version)
             if isinstance(reply, UNAVAILABLE_REPLIES):
                 self._avoided_until[descriptor.group_id] = router.now() + AVOID_SECONDS

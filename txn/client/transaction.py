@@ -3,6 +3,7 @@
 Keys in this interface have no keyspace prefix. Every method that may wait is a coroutine.
 """
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -20,13 +21,15 @@ from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, Sen
 from argosy.txn.client.committer import CommitSet, TxnCommitter, coalesce_spans, read_error
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.protocol.config import (
+    COUNT_EXCLUDED_KEYS_MAX,
     OPERATION_TIMEOUT_SECONDS,
     TRANSACTION_BYTES_MAX,
     TRANSACTION_KEYS_MAX,
     WRITE_SET_KEY_BYTES_MAX,
 )
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
-from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse, ScanResponse
+from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse
+from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 
 T = TypeVar("T")
@@ -34,6 +37,7 @@ Row = tuple[bytes, bytes]
 # The write buffer shared by all transactions that have not written yet. Most transactions only read.
 NO_WRITES: Mapping[bytes, bytes | None] = {}
 _ABSENT: Any = object()
+_QUERY_RESPONSES = (ReadResponse, ScanResponse, CountResponse)
 
 
 class Savepoint:
@@ -341,24 +345,52 @@ class KvTransaction:
             del rows[limit:]
             resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
             first, last = (resume_key, last) if reverse else (first, resume_key)
+        self._record_span(first, last, len(reply.rows))
+        return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
+
+    def count(self, start: bytes = b"", end: bytes | None = None) -> Coro[int]:
+        """Return the number of rows that a scan of [start, end) would return, and add the span to the read set.
+
+        The ranges skip the keys that this transaction has written. Those are counted from the write buffer.
+        """
+        self._require_open()
+        first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
+        written: list[bytes] = list(self._sorted_writes().irange(first, last, (True, False))) if self._writes else []
+        total = len([key for key in written if self._writes[key] is not None])
+        while first < last:
+            low = bisect_left(written, first)
+            high = low + COUNT_EXCLUDED_KEYS_MAX
+            stop = written[high] if high < len(written) else last
+            reply = yield from self._query(first, partial(CountRequest, first, stop, tuple(written[low:high])))
+            if reply.resume_key is not None:
+                stop = reply.resume_key
+            self._record_span(first, stop, reply.count + bisect_left(written, stop) - low)
+            first, total = stop, total + reply.count
+        return total
+
+    def _record_span(self, first: bytes, last: bytes, row_count: int) -> None:
+        """Add a span with `row_count` stored rows to the read set."""
         if not self._read_only:
             self._spans.append((first, last))
-            self._scanned_rows += len(reply.rows)
+            self._scanned_rows += row_count
         # Coalesce only after the list has doubled, so that the amortized cost per page stays constant.
         if len(self._spans) > 64 + 2 * self._coalesced_count:
             self._spans = list(coalesce_spans(self._spans))
             self._coalesced_count = len(self._spans)
-        return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
+
+    def _sorted_writes(self) -> Any:
+        """Return the write buffer, which must not be empty, as a SortedDict."""
+        if type(self._writes) is dict:
+            self._writes = SortedDict(self._writes)
+        return self._writes
 
     def _overlay_writes(
         self, rows: Sequence[Row], first: bytes, last: bytes, reverse: bool, max_rows: int
     ) -> list[Row]:
         """Merge the buffered writes into scanned rows. Only the first `max_rows` + 1 results are reliable."""
-        writes = self._writes
-        if not writes:
+        if not self._writes:
             return list(rows)
-        if type(writes) is dict:
-            writes = self._writes = SortedDict(writes)
+        writes = self._sorted_writes()
         keys = []
         for key in writes.irange(first, last, (True, False), reverse):
             keys.append(key)
@@ -426,7 +458,7 @@ class KvTransaction:
             reply = yield Send(
                 node, descriptor.group_id, descriptor.range_version, make_query(read_ts), RPC_TIMEOUT_SECONDS
             )
-            if (type(reply) is ReadResponse or type(reply) is ScanResponse) and self._accept_read_ts(reply.read_ts):
+            if type(reply) in _QUERY_RESPONSES and self._accept_read_ts(reply.read_ts):
                 return reply
             if read_ts and type(reply) is BelowSafePoint:
                 raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
@@ -445,7 +477,7 @@ class KvTransaction:
             if type(reply) is BelowSafePoint:
                 if read_ts:
                     raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
-            elif not isinstance(reply, ReadResponse | ScanResponse):
+            elif type(reply) not in _QUERY_RESPONSES:
                 raise read_error(result)
             else:
                 if self._accept_read_ts(reply.read_ts):
@@ -453,10 +485,11 @@ class KvTransaction:
 
     # -- Commit ------------------------------------------------------------------------------------------------------
 
-    def commit(self) -> Coro[int]:
+    def commit(self, find_conflict: bool = False) -> Coro[int]:
         """Commit and return the commit timestamp, or `start_ts` if nothing was written (rule C0).
 
-        Raises Aborted, OutcomeUnknown, Unavailable or BadInput.
+        Raises Aborted, OutcomeUnknown, Unavailable or BadInput. A caller that shows `Aborted.key` to an application
+        sets `find_conflict`, because the key of an abort by wait-die (rule C6) takes another request.
         """
         self._require_open()
         self.finished = True
@@ -479,6 +512,7 @@ class KvTransaction:
             coalesced,
             tuple(sorted(self._writes.items())),
             self._scanned_rows,
+            find_conflict,
         )
         self.timestamp = yield from self._committer.commit(commit_set, self._timeout)
         return self.timestamp

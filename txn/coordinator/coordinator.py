@@ -35,7 +35,13 @@ from argosy.txn.coordinator.intent_resolver import (
     FinalizedTxn,
     IntentResolver,
 )
-from argosy.txn.protocol.commit_request import AmbiguousCommit, CommitChunk, CommitRequest
+from argosy.txn.protocol.commit_request import (
+    AmbiguousCommit,
+    CommitChunk,
+    CommitRequest,
+    ConflictKeyResponse,
+    GetConflictKey,
+)
 from argosy.txn.protocol.replies import (
     Committed,
     Locked,
@@ -56,6 +62,7 @@ REFRESH_CONCURRENCY = 64  # concurrent Refresh requests per transaction
 RESOLVE_ATTEMPTS = 8  # After this many attempts, the intents are left to the requests that meet them.
 RESOLVE_WORKERS_MAX = 2  # While all workers are busy, transactions queue up and are then resolved together.
 RESOLVE_BATCH_TXNS = 256  # transactions per batch
+CONFLICT_KEYS_MAX = 4_096  # recent aborts whose conflicting key a client can still ask for
 
 
 class TxnCoordinator:
@@ -75,10 +82,25 @@ class TxnCoordinator:
         self._resolving: set[bytes] = set()  # the ids of transactions that are queued or being resolved
         self._resolve_workers = 0
         self._chunks = ChunkBuffer(router.now)
+        self._conflict_keys: dict[bytes, bytes] = {}  # by transaction id, oldest first
 
     def services(self) -> Mapping[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""
-        return {CommitRequest: self._on_commit, CommitChunk: self._chunks.on_chunk}
+        return {
+            CommitRequest: self._on_commit,
+            CommitChunk: self._chunks.on_chunk,
+            GetConflictKey: self._on_get_conflict_key,
+        }
+
+    def _on_get_conflict_key(self, request: Request) -> Coro[Any]:
+        yield from ()
+        return ConflictKeyResponse(self._conflict_keys.get(cast(GetConflictKey, request.message).txn_id))
+
+    def _remember_conflict(self, txn: CommitState, intent: Intent) -> None:
+        """Keep the key of the intent that aborts a transaction, for `GetConflictKey`."""
+        self._conflict_keys[txn.txn_id] = intent.key
+        if len(self._conflict_keys) > CONFLICT_KEYS_MAX:
+            del self._conflict_keys[next(iter(self._conflict_keys))]
 
     def _on_commit(self, request: Request) -> Coro[Any]:
         commit_request = cast(CommitRequest, request.message)
@@ -168,6 +190,7 @@ class TxnCoordinator:
                     min_commit_ts = (yield from router.get_timestamps()) or min_commit_ts
                 case Locked(intent):
                     if (yield from self._should_abort(txn, intent)):
+                        self._remember_conflict(txn, intent)
                         txn.fail(reply)
                 case DiskFull(_, True) if len(writes) > 1:
                     yield from self._prewrite_batch(txn, writes[: len(writes) // 2])
@@ -255,7 +278,10 @@ class TxnCoordinator:
             remaining = txn.deadline - router.now()
             result = yield from router.call(key, message, remaining, follow_range_change=False)
             reply = result.reply
-            if type(reply) is not Locked or (yield from self._should_abort(txn, reply.intent)):
+            if type(reply) is not Locked:
+                return reply
+            if (yield from self._should_abort(txn, reply.intent)):
+                self._remember_conflict(txn, reply.intent)
                 return reply
 
     # -- Transaction record and intent resolution --------------------------------------------------------------------

@@ -12,7 +12,7 @@ from typing import Final
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import ArgosyError
+from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 # The prefix of the markers in the SQL key space (sql_lite_frontend/storage/key_encoding.py).
 DROP_MARKER_PREFIX: Final = b"\x20\x21\x03"
@@ -33,7 +33,7 @@ class DroppedTableCleaner:
         if self._running:
             return
         self._running = True
-        with suppress(ArgosyError):  # The disk is full again, or a range is unavailable. The next call continues.
+        with suppress(*OPERATION_ERRORS):  # The disk is full again, or a range is unavailable. The next call continues.
             markers = yield from self._database.scan(DROP_MARKER_PREFIX, DROP_MARKER_PREFIX + PREFIX_END)
             seen, self._seen = self._seen, {marker for marker, _ in markers}
             for marker, prefix in markers:

@@ -19,7 +19,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.worker import GC_START, GcProgress, GcWorker
 from argosy.txn.protocol.config import Retention
-from argosy.txn.protocol.errors import ArgosyError
+from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 SAMPLES_KEY = b"samples"  # the key of the samples in the system keyspace
 # The approximate number of samples per retention period. Each one rewrites the row, whose old versions are retained
@@ -84,7 +84,7 @@ class SafePointTracker:
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
         """Run a pass at every GC interval for as long as `is_leader()` is true."""
         while is_leader():
-            with suppress(ArgosyError):  # The samples are unavailable. The next pass tries again.
+            with suppress(*OPERATION_ERRORS):  # The samples are unavailable. The next pass tries again.
                 yield from self._run_pass()
             yield Sleep(self._retention.gc_interval_seconds)
 
@@ -115,7 +115,7 @@ class SafePointTracker:
         """Persist the position of the pass, at most once per CHECKPOINT_SECONDS."""
         if self._router.now() >= gc_pass.checkpoint_at:
             gc_pass.expired = [GcSample(*gc_pass.expired[0][:2], self._cluster, *progress)]
-            with suppress(ArgosyError):  # The pass can continue, because the previous checkpoint is still valid.
+            with suppress(*OPERATION_ERRORS):  # The pass can continue, because the previous checkpoint is still valid.
                 yield from self._save_samples(gc_pass.expired + gc_pass.retained)
                 gc_pass.stored = gc_pass.expired + gc_pass.retained
             gc_pass.checkpoint_at = self._router.now() + CHECKPOINT_SECONDS

@@ -93,3 +93,22 @@ class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):
 
 class AmbiguousCommit(Message, frozen=True, tag=Tag.AMBIGUOUS_COMMIT):
     """The coordinator could not determine the outcome in time. A later status query may succeed."""
+
+
+class GetConflictKey(ServiceRequest, Message, frozen=True, tag=Tag.GET_CONFLICT_KEY):
+    """A query to a coordinator for the key whose intent made it abort a transaction (rule C6).
+
+    `TxnAborted` has no fields, and released clients could not decode a new one. The reply is a ConflictKeyResponse.
+    """
+
+    txn_id: bytes
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(is_valid_txn_id(self.txn_id), "a conflict key query has an invalid transaction id")
+
+
+class ConflictKeyResponse(Message, frozen=True, tag=Tag.CONFLICT_KEY_RESPONSE):
+    """The conflicting range key, or None if the abort had another cause or the coordinator has forgotten it."""
+
+    key: bytes | None

@@ -12,6 +12,7 @@ TRANSACTION_BYTES_MAX = 64 << 20
 # The total size of a transaction's written keys, all of which its primary intent lists.
 WRITE_SET_KEY_BYTES_MAX = 5 << 20
 SPANS_MAX = 4_096  # read spans per message
+COUNT_EXCLUDED_KEYS_MAX = 1_024  # keys that one CountRequest may exclude
 
 OPERATION_TIMEOUT_SECONDS = 10.0  # the default timeout of an operation
 COMMIT_SECONDS_MAX = 90.0  # the longest timeout of a chunked commit

@@ -117,6 +117,14 @@ class ScanResponse(Message, frozen=True, tag=Tag.SCAN_RESPONSE):
     holds_rows: ClassVar[bool] = True
 
 
+class CountResponse(Message, frozen=True, tag=Tag.COUNT_RESPONSE):
+    """The number of keys at `read_ts`. If `resume_key` is set, the count covered only [start, resume_key)."""
+
+    read_ts: int
+    count: int
+    resume_key: bytes | None
+
+
 class BelowSafePoint(Message, frozen=True, tag=Tag.BELOW_SAFE_POINT):
     """The read timestamp is below the GC safe point, so its versions may be gone (rules R4, F5)."""
 

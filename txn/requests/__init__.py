@@ -5,6 +5,7 @@ replica then applies it from the log (`apply`), and the leader unregisters the w
 in one step (`read`). `check` validates a message when it is decoded.
 
 - `read`: point reads, scans, refreshes and status queries.
+- `count`: counts of the keys in a span.
 - `follower_read`: reads that any replica may serve.
 - `put`: autocommit puts and deletes.
 - `write`: one-phase commits and prewrites.

@@ -27,6 +27,7 @@ from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, require
+from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 
 # A read of more keys asks for the enclosing span instead, which takes fewer bytes and one timestamp cache entry.
@@ -102,7 +103,7 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
             query, read_ts = message.query, message.query.read_ts or request.ts
             if message.stale_read:
                 closed_ts = max(closed_ts, read_ts)
-            elif isinstance(query, ScanRequest):
+            elif isinstance(query, ScanRequest | CountRequest):
                 span = query.clip_to_range(machine)
                 spans[span] = max(read_ts, spans.get(span, 0))
             elif len(query.keys) > POINT_KEYS_MAX:
@@ -113,6 +114,13 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
         return FollowerReadIndex(
             tuple(keys.items()), tuple((*span, read_ts) for span, read_ts in spans.items()), closed_ts
         )
+
+
+class FollowerCount(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_COUNT):
+    """A count that any replica may serve. It has its own tag because the field types of `FollowerQuery` are fixed."""
+
+    returns_rows: ClassVar[bool] = False
+    query: CountRequest  # type: ignore[assignment]
 
 
 class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_INDEX):

@@ -36,7 +36,15 @@ from argosy.ranges.base.timestamp import next_timestamp
 from argosy.ranges.state.merge import AbortMerge, CommitMerge, MergeCommitted
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
-from argosy.txn.protocol.replies import ReadConflict, ReadResponse, ScanResponse, TimestampPushed, TxnStatusResponse
+from argosy.txn.protocol.replies import (
+    CountResponse,
+    ReadConflict,
+    ReadResponse,
+    ScanResponse,
+    TimestampPushed,
+    TxnStatusResponse,
+)
+from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
@@ -51,6 +59,7 @@ class PreconditionChecker:
         self._checks: dict[type, Callable[[Any, Request, Any], str]] = {
             ReadRequest: self._check_read,
             ScanRequest: self._check_read,
+            CountRequest: self._check_read,
             CommitMerge: self._check_commit_merge,
             AbortMerge: _check_abort_merge,
             CheckTxnStatus: _check_txn_status,
@@ -74,7 +83,7 @@ class PreconditionChecker:
         store.reply = checked_reply
 
     def _check_read(self, replica: Any, request: Request, response: Any) -> str:
-        if type(response) is not ReadResponse and type(response) is not ScanResponse:
+        if type(response) not in (ReadResponse, ScanResponse, CountResponse):
             return ""
         self._latest_read_ts[replica.group_id] = max(response.read_ts, self._latest_read_ts.get(replica.group_id, 0))
         single_voter = len(replica.configuration.voters) == 1 or len(replica.raft.configuration.voters) == 1

@@ -28,6 +28,7 @@ from argosy.testing.sim.state_store import RowMutation
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.replies import (
     Committed,
+    CountResponse,
     PrewriteResponse,
     ReadConflict,
     ReadResponse,
@@ -38,6 +39,7 @@ from argosy.txn.protocol.replies import (
     TxnRecordResponse,
     TxnStatusResponse,
 )
+from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
 from argosy.txn.requests.put import Put
@@ -151,7 +153,7 @@ class MvccModel:
 
     def _on_read(self, request: Request, response: Any) -> None:
         message = request.message
-        self._reads.append((message.query if type(message) is FollowerQuery else message, response))
+        self._reads.append((message.query if isinstance(message, FollowerQuery) else message, response))
 
     def _on_prewritten(self, request: Request, _: Any) -> None:
         message = cast(Prewrite, request.message)
@@ -219,6 +221,8 @@ class MvccModel:
                 history.check_values(
                     ((key, rows.get(key)) for key in history.keys_in_span(first, last)), response.read_ts
                 )
+            elif type(message) is CountRequest:
+                history.check_count(message, response)
         self._check_atomicity(versions)
         if ambiguous := self._prewritten_twice & self._committed_at_start_ts:
             raise Violation(
@@ -280,6 +284,18 @@ class _VersionHistory:
                     f"{self._value_before(key, read_ts)!r}"
                 )
 
+    def check_count(self, message: CountRequest, response: CountResponse) -> None:
+        """Check a count. As in `check_values`, a write at exactly the read timestamp may or may not be visible."""
+        read_ts, least, most = response.read_ts, 0, 0
+        for key in set(self.keys_in_span(message.start, response.resume_key or message.end)) - set(message.excluded):
+            exists = [self._value_before(key, ts) is not None for ts in (read_ts, read_ts + 1)]
+            least, most = least + all(exists), most + any(exists)
+        if not least <= response.count <= most:
+            raise Violation(
+                f"a count from {message.start!r} at {read_ts} returned {response.count}, but between {least} and "
+                f"{most} keys are committed"
+            )
+
     def _value_before(self, key: bytes, ts: int) -> bytes | None:
         timestamps = self._timestamps.get(key, [])
         position = bisect_left(timestamps, ts)
@@ -313,6 +329,7 @@ _RESPONSE_HANDLERS: dict[type, Callable[[MvccModel, Request, Any], None]] = {
     Done: MvccModel._on_done,
     ReadResponse: MvccModel._on_read,
     ScanResponse: MvccModel._on_read,
+    CountResponse: MvccModel._on_read,
     PrewriteResponse: MvccModel._on_prewritten,
     Committed: MvccModel._on_committed,
     TxnRecordResponse: MvccModel._on_txn_status,

@@ -28,7 +28,7 @@ from argosy.testing.checkers.sets_counters import SetAdd
 from argosy.testing.checkers.sql_ledger import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
 from argosy.testing.workloads.base import OperationFields, Workload
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import Aborted, ArgosyError, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import OPERATION_ERRORS, Aborted, ArgosyError, OutcomeUnknown, Unavailable
 
 SELECT_ACCOUNTS = "SELECT id, branch, balance, sent FROM accounts"
 SELECT_LOG = "SELECT id, source, target, amount, seat FROM log"
@@ -298,7 +298,7 @@ class SqlWorkload(Workload):
         except (AssertionError, LookupError, RuntimeError, ValueError) as error:
             failure = Aborted("unexpected error")
             self._record_error(begin, f"{type(error).__name__}: {error}")
-        except ArgosyError as error:
+        except OPERATION_ERRORS as error:
             failure = error
         if session.transaction is not None:
             yield from session.execute("ROLLBACK")

@@ -15,7 +15,14 @@ from argosy.txn.client.committer import (
     coalesce_spans,
     split_into_chunks,
 )
-from argosy.txn.protocol.commit_request import CHUNK_BYTES_MAX, CHUNKS_MAX, AmbiguousCommit, CommitChunk, CommitRequest
+from argosy.txn.protocol.commit_request import (
+    CHUNK_BYTES_MAX,
+    CHUNKS_MAX,
+    AmbiguousCommit,
+    CommitChunk,
+    CommitRequest,
+    ConflictKeyResponse,
+)
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import (
@@ -448,3 +455,28 @@ def test_adjacent_and_overlapping_spans_are_coalesced():
 def test_txn_ids_are_unique():
     one, other = TxnIdGenerator(lambda: 0.1), TxnIdGenerator(lambda: 0.2)
     assert len({one.next(), one.next(), other.next()}) == 3 and len(one.next()) == 16
+
+
+# -- The conflicting key ---------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("reply", "key"), [(ConflictKeyResponse(Z), b"z"), (ConflictKeyResponse(None), None), (None, None)]
+)
+def test_abort_by_the_coordinator_asks_for_the_key(reply, key):
+    harness, to_commit = RouterHarness(scripted_responder(TxnAborted(), reply), LEFT, RIGHT), commit_set(A, Z)
+    to_commit.find_conflict = True
+    with pytest.raises(Aborted) as caught:
+        run_commit(harness, to_commit)
+    assert caught.value.key == key
+
+
+def test_one_phase_commit_locked_until_the_deadline_names_the_key():
+    def respond(send):
+        harness.coroutines.now += 0.3
+        return Locked(LOCKED.intent.replace(key=B)) if type(send.message) is OnePhaseCommit else None
+
+    harness = RouterHarness(respond)
+    with pytest.raises(Aborted) as caught:
+        run_commit(harness, commit_set(A, B), 2.0)
+    assert caught.value.key == b"b"

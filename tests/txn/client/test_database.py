@@ -207,8 +207,9 @@ def test_busy_leader_is_reported_as_overloaded():
 def test_put_locked_until_the_deadline_is_aborted():
     harness = with_leader(RouterHarness(lambda send: None))
     harness.responder = slow_responder(harness, lambda send: locked())
-    with pytest.raises(Aborted):
+    with pytest.raises(Aborted, match="on key b'k'") as caught:
         harness.run(KvDatabase(harness.router, timeout=2.0).put(b"k", b"v"))
+    assert caught.value.key == b"k"
 
 
 def test_ambiguous_put_locked_until_the_deadline_raises_outcome_unknown():

@@ -10,7 +10,7 @@ from argosy.ranges.routing.batching import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FL
 from argosy.txn.coordinator import coordinator
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import QUERY_INTENT_CONCURRENCY, IntentResolver
-from argosy.txn.protocol.commit_request import AmbiguousCommit, CommitRequest
+from argosy.txn.protocol.commit_request import AmbiguousCommit, CommitRequest, GetConflictKey
 from argosy.txn.protocol.replies import (
     Committed,
     IntentMissing,
@@ -226,6 +226,14 @@ def test_c5_refresh_blocked_by_an_older_transaction_aborts():
     harness = CoordinatorHarness(**prewrite_replies(), Refresh=locked_by(START_TS - 1))
     assert harness.commit(reads=(B,)) == TxnAborted()
     assert harness.sent(PutTxnRecord) == [PutTxnRecord(A, TXN_ID, START_TS, 0, False)]
+
+
+@pytest.mark.parametrize("blocked", ["Refresh", "PrewriteZ"])
+def test_c6_remembers_the_keys_of_recent_aborts(blocked, monkeypatch):
+    monkeypatch.setattr("argosy.txn.coordinator.coordinator.CONFLICT_KEYS_MAX", 1)
+    harness = CoordinatorHarness(**prewrite_replies() | {blocked: locked_by(START_TS - 1)})
+    assert harness.commit(reads=(B,), txn_id=b"m" * 16) == harness.commit(reads=(B,)) == TxnAborted()
+    assert [harness.serve(GetConflictKey(each)).key for each in (b"m" * 16, TXN_ID)] == [None, Z]
 
 
 def test_c6_waits_for_an_older_transaction_that_is_decided():

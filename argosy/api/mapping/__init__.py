@@ -1,0 +1,11 @@
+"""Mappings of Python objects, which `db.mapping(name)` stores under a key prefix.
+
+A mapping keeps only its database or transaction and its row format, and does everything through their methods. Codecs
+run in the caller's thread or task, never inside a node's step.
+
+- `sync`: `ObjectMapping`, a `MutableMapping`.
+- `asynchronous`: `AsyncObjectMapping`.
+- `rows`: the prefix of a mapping, and the conversion of its items to and from rows.
+- `keys`: `pack` and `unpack`, the order-preserving encoding of keys.
+- `values`: the codecs of values.
+"""

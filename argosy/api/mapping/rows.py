@@ -1,0 +1,138 @@
+"""The conversion between a mapping's items and the database's rows, which the sync and async mappings share."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from argosy.api.arguments import as_bytes, as_span
+from argosy.api.mapping.keys import Key, pack, pack_prefix, unpack
+from argosy.api.mapping.values import CodecChoice, choose_codec
+from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.txn.client.keyspace import check_value
+from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
+
+# The first byte of every mapping's prefix. It never occurs in UTF-8, so no text key can collide with a mapping.
+MARKER = b"\xfe"
+NAME_BYTES_MAX = 100
+SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message
+CLEAR_BATCH_KEYS = 2_000  # keys per transaction of `clear(atomic=False)`
+MISSING: Any = object()
+
+
+class RowFormat:
+    """The key prefix and the codec of one mapping.
+
+    The prefix holds the packed name, which is terminated. No mapping's prefix therefore begins with that of another.
+    """
+
+    def __init__(self, name: str, codec: CodecChoice) -> None:
+        if not isinstance(name, str):
+            raise BadType(f"the name of a mapping must be a str, not {type(name).__name__}")
+        if not 0 < len(name.encode("utf-8", "surrogatepass")) <= NAME_BYTES_MAX:
+            raise BadInput(f"the name of a mapping must have 1 to {NAME_BYTES_MAX} bytes, not {_shorten(repr(name))}")
+        self.name = name
+        self.prefix = MARKER + pack(name)
+        self._codec = choose_codec(codec)
+
+    def encode_key(self, key: Key) -> bytes:
+        """Return the row key of an item. Raises BadInput."""
+        row_key = self.prefix + pack(key)
+        if (size := len(row_key) + row_key.count(0)) > KEY_BYTES_MAX:
+            raise BadInput(
+                f"{self._describe(key)} is too long: packed with the name, it counts as {size} bytes (the limit is "
+                f"{KEY_BYTES_MAX})"
+            )
+        return row_key
+
+    def decode_key(self, row_key: bytes) -> Any:
+        """Return the key of a row. Raises DecodeError."""
+        try:
+            return unpack(row_key[len(self.prefix) :])
+        except DecodeError:
+            raise DecodeError(
+                f"the key {row_key!r} has the prefix of mapping {self.name!r}, but was not written through it; "
+                "remove it with db.delete"
+            ) from None
+
+    def encode_value(self, key: Key, value: object) -> bytes:
+        """Return the stored form of a value. Raises BadInput."""
+        try:
+            data = as_bytes(self._codec.dumps(value))
+            check_value(data)
+        except Exception as error:  # A caller's codec may raise anything.
+            error_class = BadType if isinstance(error, TypeError) else BadInput
+            raise error_class(f"cannot store the value for {self._describe(key)}: {_reason(error)}") from error
+        return data
+
+    def decode_value(self, key: Key, data: bytes) -> Any:
+        """Return the value that is stored as `data`. Raises DecodeError."""
+        try:
+            return self._codec.loads(data)
+        except Exception as error:
+            raise DecodeError(
+                f"cannot decode the value of {self._describe(key)}: {_reason(error)}; open the mapping with the codec "
+                "that wrote it, or overwrite or delete the key"
+            ) from error
+
+    def decode_item(self, row: tuple[bytes, bytes]) -> tuple[Any, Any]:
+        """Return the key and the value of a row. Raises DecodeError."""
+        key = self.decode_key(row[0])
+        return key, self.decode_value(key, row[1])
+
+    def span(self, start: Key | None, end: Key | None, prefix: Key | None) -> tuple[bytes, bytes | None]:
+        """Return the bounds of the rows with start <= key < end whose keys begin with `prefix`. None is unbounded."""
+        return as_span(
+            b"" if start is None else self.encode_key(start),
+            None if end is None else self.encode_key(end),
+            self.prefix if prefix is None else self.prefix + pack_prefix(prefix),
+        )
+
+    def encode_update(self, items: Any, named: Mapping[str, Any]) -> dict[bytes, bytes | None]:
+        """Return the rows for the arguments of `update`. Raises BadInput as soon as they exceed one transaction."""
+        rows: dict[bytes, bytes | None] = {}
+        size = 0
+        for key, value in _pairs(items, named):
+            row_key, data = self.encode_key(key), self.encode_value(key, value)
+            size += len(data) - len(rows.get(row_key) or b"")
+            rows[row_key] = data
+            if len(rows) > TRANSACTION_KEYS_MAX or size > TRANSACTION_BYTES_MAX:
+                raise BadInput(
+                    f"update too large: one transaction can write at most {TRANSACTION_KEYS_MAX} keys and "
+                    f"{TRANSACTION_BYTES_MAX} bytes; nothing was written, so split the items over several transactions"
+                )
+        return rows
+
+    def deletions(self, row_keys: list[bytes]) -> dict[bytes, bytes | None]:
+        """Return the writes with which `clear` deletes these rows. Raises BadInput if they exceed one transaction."""
+        if len(row_keys) > TRANSACTION_KEYS_MAX or sum(map(len, row_keys)) + len(row_keys) > WRITE_SET_KEY_BYTES_MAX:
+            raise BadInput(
+                f"mapping {self.name!r} is too large to clear in one transaction, and nothing was deleted; call "
+                "clear(atomic=False) on the database's mapping"
+            )
+        return dict.fromkeys(row_keys)
+
+    def _describe(self, key: Key) -> str:
+        return f"key {_shorten(repr(key))} of mapping {self.name!r}"
+
+
+def _pairs(items: Any, named: Mapping[str, Any]) -> Iterator[tuple[Any, Any]]:
+    """Yield the items that `dict.update` would take from these arguments."""
+    if isinstance(items, Mapping):
+        yield from items.items()
+    elif hasattr(items, "keys"):
+        yield from ((key, items[key]) for key in items.keys())  # noqa: SIM118 - the object may not be iterable
+    elif isinstance(items, Iterable):
+        yield from items
+    else:
+        raise BadType(f"update takes a mapping or an iterable of (key, value) pairs, not {type(items).__name__}")
+    yield from named.items()
+
+
+def _reason(error: Exception) -> str:
+    """Return a codec's message, which may quote stored data, without control characters."""
+    text = _shorten(str(error) or type(error).__name__)
+    return text if text.isprintable() else repr(text)
+
+
+def _shorten(text: str) -> str:
+    return text if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]}..."

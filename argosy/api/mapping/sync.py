@@ -1,0 +1,211 @@
+"""`ObjectMapping`, the mapping of the sync API, and its views."""
+
+from collections.abc import ItemsView, Iterator, KeysView, MutableMapping, ValuesView
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from argosy.api.mapping.keys import Key
+from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+
+if TYPE_CHECKING:
+    from argosy.api.sync import KeyValueBase, Transaction
+
+
+class ObjectMapping(MutableMapping[Any, Any]):
+    """A mapping of Python objects in key order, which `mapping(name)` of a database or transaction returns.
+
+    On a database, each call is one transaction, and each iteration reads one snapshot. On a transaction, all calls are
+    part of it. Reading a value returns a new copy, so a change to the copy must be assigned to the key again.
+    """
+
+    def __init__(self, owner: "KeyValueBase", row_format: RowFormat) -> None:
+        self._owner = owner
+        self._format = row_format
+
+    @property
+    def prefix(self) -> bytes:
+        """The prefix of this mapping's rows in the database. The rest of a row's key is `argosy.pack(key)`."""
+        return self._format.prefix
+
+    def __repr__(self) -> str:
+        return f"<argosy.ObjectMapping {self._format.name!r}>"
+
+    # -- Reads -------------------------------------------------------------------------------------------------------
+
+    def get(self, key: Key, default: Any = None) -> Any:
+        """Return the value of `key`, or `default` if the key does not exist."""
+        data = self._owner.get(self._format.encode_key(key))
+        return default if data is None else self._format.decode_value(key, data)
+
+    def scan(
+        self,
+        start: Key | None = None,
+        end: Key | None = None,
+        *,
+        prefix: Key | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+    ) -> Iterator[tuple[Any, Any]]:
+        """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
+
+        A bound of None is unbounded, and `limit` caps the number of items. `prefix` is a str, bytes or tuple, and
+        restricts the scan to keys of that type that start with it.
+        """
+        rows = self._owner.scan(*self._format.span(start, end, prefix), reverse=reverse, limit=limit)
+        return map(self._format.decode_item, rows)
+
+    def count(self, start: Key | None = None, end: Key | None = None, *, prefix: Key | None = None) -> int:
+        """Return the number of items that `scan` would yield, without fetching them."""
+        return self._owner.count(*self._format.span(start, end, prefix))
+
+    def keys(self) -> KeysView[Any]:
+        """Return a view of the keys."""
+        return _Keys(self)
+
+    def values(self) -> ValuesView[Any]:
+        """Return a view of the values. Iterating over it is one scan."""
+        return _Values(self)
+
+    def items(self) -> ItemsView[Any, Any]:
+        """Return a view of the (key, value) pairs. Iterating over it is one scan."""
+        return _Items(self)
+
+    def __getitem__(self, key: Key) -> Any:
+        value = self.get(key, MISSING)
+        if value is MISSING:
+            raise KeyError(key)
+        return value
+
+    def __contains__(self, key: Any) -> bool:
+        return self._format.encode_key(key) in self._owner
+
+    def __iter__(self) -> Iterator[Any]:
+        return (self._format.decode_key(key) for key, _ in self._owner.scan(prefix=self.prefix))
+
+    def __reversed__(self) -> Iterator[Any]:
+        return (self._format.decode_key(key) for key, _ in self._owner.scan(prefix=self.prefix, reverse=True))
+
+    def __len__(self) -> int:
+        return self.count()
+
+    def __bool__(self) -> bool:
+        return bool(list(self._owner.scan(prefix=self.prefix, limit=1)))
+
+    # -- Writes ------------------------------------------------------------------------------------------------------
+
+    def put(self, key: Key, value: Any) -> None:
+        """Set `key` to `value`."""
+        self._owner.put(self._format.encode_key(key), self._format.encode_value(key, value))
+
+    def delete(self, key: Key) -> None:
+        """Delete `key` without reading it. Unlike with `del`, a missing key is not an error."""
+        self._owner.delete(self._format.encode_key(key))
+
+    def __setitem__(self, key: Key, value: Any) -> None:
+        self.put(key, value)
+
+    def __delitem__(self, key: Key) -> None:
+        row_key = self._format.encode_key(key)
+
+        def remove(transaction: "Transaction") -> None:
+            if row_key not in transaction:
+                raise KeyError(key)
+            transaction.delete(row_key)
+
+        self._owner._atomically(remove)
+
+    def pop(self, key: Key, default: Any = MISSING) -> Any:
+        """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""
+        row_key = self._format.encode_key(key)
+
+        def take(transaction: "Transaction") -> Any:
+            data = transaction.get(row_key)
+            if data is None:
+                if default is MISSING:
+                    raise KeyError(key)
+                return default
+            value = self._format.decode_value(key, data)  # This comes first, so that an undecodable value is kept.
+            transaction.delete(row_key)
+            return value
+
+        return self._owner._atomically(take)
+
+    def popitem(self, last: bool = True) -> tuple[Any, Any]:
+        """Delete and return the item with the highest key, or the lowest if `last` is false. Raises KeyError."""
+
+        def take(transaction: "Transaction") -> tuple[Any, Any]:
+            for row in transaction.scan(prefix=self.prefix, reverse=last, limit=1):
+                item = self._format.decode_item(row)
+                transaction.delete(row[0])
+                return item
+            raise KeyError(f"mapping {self._format.name!r} is empty")
+
+        return self._owner._atomically(take)
+
+    def setdefault(self, key: Key, default: Any = None) -> Any:
+        """Return the value of `key`. If it is missing, store and return `default`."""
+        row_key = self._format.encode_key(key)
+
+        def get_or_put(transaction: "Transaction") -> Any:
+            data = transaction.get(row_key)
+            if data is not None:
+                return self._format.decode_value(key, data)
+            transaction.put(row_key, self._format.encode_value(key, default))
+            return default
+
+        return self._owner._atomically(get_or_put)
+
+    def update(self, items: Any = (), /, **named: Any) -> None:
+        """Store all items or none. Takes the arguments of `dict.update`. Raises `BadInput` beyond one transaction."""
+        rows = self._format.encode_update(items, named)
+        self._owner._atomically(lambda transaction: transaction._txn.write_many(rows))
+
+    def clear(self, *, atomic: bool = True) -> None:
+        """Delete all items. Raises `BadInput` and deletes nothing if they exceed the limits of a transaction.
+
+        With `atomic=False`, a database's mapping of any size is cleared in several transactions.
+        """
+        limit = TRANSACTION_KEYS_MAX + 1 if atomic else CLEAR_BATCH_KEYS
+        start: bytes | None = b""
+        while start is not None:
+            start = self._owner._atomically(partial(self._delete_from, start, limit))
+
+    def _delete_from(self, start: bytes, limit: int, transaction: "Transaction") -> bytes | None:
+        """Delete up to `limit` rows. Returns the key at which to continue, or None at the end."""
+        row_keys = [key for key, _ in transaction.scan(start, prefix=self.prefix, limit=limit)]
+        transaction._txn.write_many(self._format.deletions(row_keys))
+        return row_keys[-1] if len(row_keys) == limit else None
+
+
+class _View:
+    """The base of the views. The standard views would count all keys for `bool`, and get each value separately."""
+
+    _mapping: ObjectMapping
+
+    def __bool__(self) -> bool:
+        return bool(self._mapping)
+
+
+class _Keys(_View, KeysView[Any]):
+    def __reversed__(self) -> Iterator[Any]:
+        return reversed(self._mapping)
+
+
+class _Values(_View, ValuesView[Any]):
+    def __iter__(self) -> Iterator[Any]:
+        return (value for _, value in self._mapping.scan())
+
+    def __reversed__(self) -> Iterator[Any]:
+        return (value for _, value in self._mapping.scan(reverse=True))
+
+    def __contains__(self, value: object) -> bool:
+        return value in iter(self)
+
+
+class _Items(_View, ItemsView[Any, Any]):
+    def __iter__(self) -> Iterator[tuple[Any, Any]]:
+        return self._mapping.scan()
+
+    def __reversed__(self) -> Iterator[tuple[Any, Any]]:
+        return self._mapping.scan(reverse=True)

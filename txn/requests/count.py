@@ -1,0 +1,79 @@
+"""The query that counts the keys of a span on the range that holds them.
+
+A count is evaluated as a scan whose rows stay on the node. It therefore follows rules R1 to R4 exactly as a scan does,
+and one step does no more work than one page of a scan.
+"""
+
+from typing import ClassVar
+
+from argosy.node.base.codec import Message
+from argosy.node.protocol.state_machine import Answer, Request, Wait
+from argosy.node.protocol.tags import Tag
+from argosy.ranges.state.requests import RangeQuery
+from argosy.ranges.state.split_finder import KeyedRequest
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.protocol.config import COUNT_EXCLUDED_KEYS_MAX
+from argosy.txn.protocol.replies import CountResponse, ScanResponse
+from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, require
+from argosy.txn.requests.read import ScanRequest
+
+
+class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT_REQUEST):
+    """A count of the keys in [start, end) at `read_ts`. If that is 0, the serving node fetches a timestamp.
+
+    The keys in `excluded` are not counted. A transaction lists its buffered writes there, and counts them itself.
+
+    Replies: CountResponse, whose `resume_key` marks the end of the covered part, or BelowSafePoint.
+    """
+
+    start: bytes
+    end: bytes
+    excluded: tuple[bytes, ...]
+    read_ts: int
+    is_long: ClassVar[bool] = True
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(are_valid_spans(((self.start, self.end),)), "a count has an invalid start or end key")
+        require(self.start < self.end, "a count's start key must be below its end key")
+        require(self.read_ts >= 0, "a count has a negative timestamp")
+        require(
+            len(self.excluded) <= COUNT_EXCLUDED_KEYS_MAX and are_valid_keys(self.excluded),
+            f"a count can exclude at most {COUNT_EXCLUDED_KEYS_MAX} valid keys",
+        )
+
+    @property
+    def needs_timestamp(self) -> bool:  # type: ignore[override]
+        """Whether the serving node must fetch the read timestamp."""
+        return not self.read_ts
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether the count begins in [start, end). It may continue in another range."""
+        return start <= self.start < end
+
+    def key_bounds(self) -> tuple[bytes, bytes]:
+        """Return the key at which the count begins as both bounds, because its extent is not known in advance."""
+        return self.start, self.start
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Count on the leader, applying rules R1 to R4 to the covered part."""
+        outcome = self._scan().read(machine, request, now)
+        if isinstance(outcome, Answer) and type(outcome.reply) is ScanResponse:
+            return Answer(self._response(outcome.reply))
+        return outcome
+
+    def read_applied(self, machine: RangeStateMachine, request: Request) -> CountResponse | None:
+        """Count applied data only, for a follower read (rule R4). Returns None if an intent blocks the count."""
+        page = self._scan().read_applied(machine, request)
+        return None if page is None else self._response(page)
+
+    def clip_to_range(self, machine: RangeStateMachine) -> tuple[bytes, bytes]:
+        """Return the part of the span that lies in this range."""
+        return self._scan().clip_to_range(machine)
+
+    def _scan(self) -> ScanRequest:
+        return ScanRequest(self.start, self.end, self.read_ts, 0, 0, False)
+
+    def _response(self, page: ScanResponse) -> CountResponse:
+        count = len({key for key, _ in page.rows}.difference(self.excluded)) if self.excluded else len(page.rows)
+        return CountResponse(page.read_ts, count, page.resume_key)

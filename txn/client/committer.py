@@ -259,11 +259,9 @@ class TxnCommitter:
                     return reply.commit_ts
                 if reply is None or router.now() - started_at >= TXN_LIVENESS_SECONDS:
                     self._avoided_until[node] = router.now() + AVOID_COORDINATOR_SECONDS
-                if type(reply) is TxnAborted and commit_set.find_conflict:
-                    raise (yield from self._explain_abort(node, txn_id))
                 if type(reply) not in NOT_STARTED_REPLIES:
                     commit_ts = yield from self._determine_outcome(
-                        commit_set, txn_id, reply, deadline, liveness_timeout
+                        commit_set, txn_id, reply, deadline, liveness_timeout, node
                     )
                     self._avoided_until.pop(node, None)  # The coordinator was slow, but it finished.
                     return commit_ts
@@ -302,11 +300,11 @@ class TxnCommitter:
             router.record_failure(descriptor, node, None)  # Another node may know the outcome.
         return reply, liveness_timeout
 
-    def _explain_abort(self, node: int, txn_id: bytes) -> Coro[Aborted]:
-        """Return the error for a commit that its coordinator aborted, with the conflicting key if that node has one."""
+    def _explain_abort(self, node: int, txn_id: bytes, fallback: Aborted) -> Coro[Aborted]:
+        """Return an error with the conflicting key if the coordinator on `node` knows it, otherwise `fallback`."""
         reply = yield Send(node, 0, 0, GetConflictKey(txn_id), RPC_TIMEOUT_SECONDS)
         if type(reply) is not ConflictKeyResponse or reply.key is None:
-            return _abort_error(TxnAborted())
+            return fallback
         key = reply.key[1:]  # Strip the keyspace prefix.
         return Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
 
@@ -325,13 +323,17 @@ class TxnCommitter:
         return Done()
 
     def _determine_outcome(
-        self, commit_set: CommitSet, txn_id: bytes, reply: Any, deadline: float, liveness_timeout: float
+        self, commit_set: CommitSet, txn_id: bytes, reply: Any, deadline: float, liveness_timeout: float, node: int
     ) -> Coro[int]:
         """Return the commit_ts or raise the right error, after a reply other than Committed or after no reply."""
+        if type(reply) is TxnAborted and commit_set.find_conflict:
+            raise (yield from self._explain_abort(node, txn_id, _abort_error(reply)))
         if type(reply) in (ReadConflict, TxnAborted, StartTsTooOld):
             raise _abort_error(reply)
         if type(reply) is DiskFull:
             raise Unavailable(f"{reply.reason}; nothing was written")
+        # A coordinator gets this long only if it has answered the probe. It may then be waiting for an intent.
+        ask_coordinator = commit_set.find_conflict and liveness_timeout == OPERATION_TIMEOUT_SECONDS
         remaining = max(deadline - self._router.now(), RPC_TIMEOUT_SECONDS)
         liveness_timeout = min(liveness_timeout, max(remaining - STATUS_CHECK_SECONDS, remaining / 2))
         status = yield from self._resolver.finalize_txn(
@@ -343,9 +345,12 @@ class TxnCommitter:
                 f"be read; {_CHECK_HINT}"
             )
         if not status.commit_ts:
-            raise Aborted(
+            error = Aborted(
                 "transaction aborted because its coordinator did not finish the commit; retry the transaction"
             )
+            if ask_coordinator:
+                error = yield from self._explain_abort(node, txn_id, error)
+            raise error
         return status.commit_ts
 
 

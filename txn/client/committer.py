@@ -19,7 +19,13 @@ from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.protocol.commit_request import CHUNK_BYTES_MAX, CommitChunk, CommitRequest
+from argosy.txn.protocol.commit_request import (
+    CHUNK_BYTES_MAX,
+    CommitChunk,
+    CommitRequest,
+    ConflictKeyResponse,
+    GetConflictKey,
+)
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, REFRESH_SPAN_KEYS_MAX, SPANS_MAX, TXN_LIVENESS_SECONDS
 from argosy.txn.protocol.errors import QUORUM_HINT, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import (
@@ -75,7 +81,7 @@ class CommitSet:
     """The read set and write set of a transaction.
 
     `reads` and `writes` are sorted by key, and `writes` is not empty. `scanned_rows` is the number of rows found in
-    `spans`.
+    `spans`. With `find_conflict`, an abort by the coordinator costs one more request, which fetches `Aborted.key`.
     """
 
     start_ts: int
@@ -84,6 +90,7 @@ class CommitSet:
     spans: tuple[Span, ...]
     writes: tuple[KeyWrite, ...]
     scanned_rows: int = 0
+    find_conflict: bool = False
 
     @property
     def size(self) -> int:
@@ -146,7 +153,7 @@ class TxnCommitter:
         router, first, start_ts = self._router, commit_set.writes[0][0], commit_set.start_ts
         result, min_commit_ts, contended = SendResult(), start_ts, False
         reads, spans, writes = commit_set.reads, commit_set.spans, commit_set.writes
-        rpc_timeout = write_timeout(len(writes))
+        rpc_timeout, conflict_key = write_timeout(len(writes)), first if len(writes) == 1 else None
         while True:
             message = OnePhaseCommit(txn_id, start_ts, commit_set.priority, min_commit_ts, reads, spans, writes)
             remaining = deadline - router.now()
@@ -163,8 +170,8 @@ class TxnCommitter:
                     contended = True
                     # Without a fresh timestamp, retrying with the old one is slower but still safe (rule C1).
                     min_commit_ts = (yield from router.get_timestamps()) or min_commit_ts
-                case Locked():
-                    contended = True
+                case Locked(intent):
+                    contended, conflict_key = True, intent.key
                 case OnePhaseRejected() | DiskFull(_, True):  # Two-phase commit can split the writes.
                     if not result.ambiguous:
                         return txn_id, 0
@@ -184,7 +191,7 @@ class TxnCommitter:
                     if not (yield from self._is_single_range(commit_set, deadline)):
                         return txn_id, 0
                 case _:
-                    raise write_error(result, contended)
+                    raise write_error(result, contended, conflict_key)
 
     def _query_after_range_change(
         self, commit_set: CommitSet, txn_id: bytes, range_version: int, deadline: float
@@ -254,7 +261,7 @@ class TxnCommitter:
                     self._avoided_until[node] = router.now() + AVOID_COORDINATOR_SECONDS
                 if type(reply) not in NOT_STARTED_REPLIES:
                     commit_ts = yield from self._determine_outcome(
-                        commit_set, txn_id, reply, deadline, liveness_timeout
+                        commit_set, txn_id, reply, deadline, liveness_timeout, node
                     )
                     self._avoided_until.pop(node, None)  # The coordinator was slow, but it finished.
                     return commit_ts
@@ -293,6 +300,14 @@ class TxnCommitter:
             router.record_failure(descriptor, node, None)  # Another node may know the outcome.
         return reply, liveness_timeout
 
+    def _explain_abort(self, node: int, txn_id: bytes, fallback: Aborted) -> Coro[Aborted]:
+        """Return an error with the conflicting key if the coordinator on `node` knows it, otherwise `fallback`."""
+        reply = yield Send(node, 0, 0, GetConflictKey(txn_id), RPC_TIMEOUT_SECONDS)
+        if type(reply) is not ConflictKeyResponse or reply.key is None:
+            return fallback
+        key = reply.key[1:]  # Strip the keyspace prefix.
+        return Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
+
     def _choose_coordinator(self, descriptor: RangeDescriptor) -> int:
         """Return the leader of the primary's range, or another node with a replica if the leader is being avoided."""
         leader, now = self._router.range_cache.leader(descriptor), self._router.now()
@@ -308,13 +323,17 @@ class TxnCommitter:
         return Done()
 
     def _determine_outcome(
-        self, commit_set: CommitSet, txn_id: bytes, reply: Any, deadline: float, liveness_timeout: float
+        self, commit_set: CommitSet, txn_id: bytes, reply: Any, deadline: float, liveness_timeout: float, node: int
     ) -> Coro[int]:
         """Return the commit_ts or raise the right error, after a reply other than Committed or after no reply."""
+        if type(reply) is TxnAborted and commit_set.find_conflict:
+            raise (yield from self._explain_abort(node, txn_id, _abort_error(reply)))
         if type(reply) in (ReadConflict, TxnAborted, StartTsTooOld):
             raise _abort_error(reply)
         if type(reply) is DiskFull:
             raise Unavailable(f"{reply.reason}; nothing was written")
+        # A coordinator gets this long only if it has answered the probe. It may then be waiting for an intent.
+        ask_coordinator = commit_set.find_conflict and liveness_timeout == OPERATION_TIMEOUT_SECONDS
         remaining = max(deadline - self._router.now(), RPC_TIMEOUT_SECONDS)
         liveness_timeout = min(liveness_timeout, max(remaining - STATUS_CHECK_SECONDS, remaining / 2))
         status = yield from self._resolver.finalize_txn(
@@ -326,9 +345,12 @@ class TxnCommitter:
                 f"be read; {_CHECK_HINT}"
             )
         if not status.commit_ts:
-            raise Aborted(
+            error = Aborted(
                 "transaction aborted because its coordinator did not finish the commit; retry the transaction"
             )
+            if ask_coordinator:
+                error = yield from self._explain_abort(node, txn_id, error)
+            raise error
         return status.commit_ts
 
 
@@ -391,10 +413,11 @@ def _abort_error(reply: Any) -> Aborted:
     )
 
 
-def write_error(result: SendResult, contended: bool) -> Exception:
+def write_error(result: SendResult, contended: bool, conflict_key: bytes | None) -> Exception:
     """Return the error for a write that timed out or was rejected by a full disk.
 
     The outcome is unknown if any attempt went unanswered (rule F2). Otherwise nothing was written (rule F3).
+    `conflict_key` is the range key on which a contended write waited, if it is known.
     """
     if type(result.reply) is DiskFull:
         if result.ambiguous:
@@ -409,9 +432,12 @@ def write_error(result: SendResult, contended: bool) -> Exception:
     if result.reason:
         return Unavailable(f"{result.reason}; nothing was written")
     if contended:
+        key = None if conflict_key is None else conflict_key[1:]
+        where = "" if key is None else f" on key {key!r}"
         return Aborted(
-            "transaction aborted because it conflicted with other transactions until it timed out; retry the "
-            "transaction"
+            f"transaction aborted because it conflicted with other transactions{where} until it timed out; retry the "
+            "transaction",
+            key,
         )
     return Unavailable(f"the range's leader did not respond in time and nothing was written; {QUORUM_HINT}")
 

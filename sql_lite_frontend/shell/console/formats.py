@@ -5,6 +5,7 @@ so that results stream. Control characters are escaped in all formats, except in
 """
 
 import base64
+import html
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -25,7 +26,10 @@ CELL_CHARS_MAX = 1_000  # The table format cuts longer values. The other formats
 CONSOLE_WIDTH = 1_000_000  # Effectively unlimited, because the pager scrolls sideways.
 NUMBERS = (int, float, Decimal)
 NULL = "NULL"
-NEEDS_QUOTES = re.compile(r'[",;\t\r\n]|^\s|\s$|^$')
+# PostgreSQL's COPY can take an unquoted `\.` for the end of the data.
+NEEDS_QUOTES = re.compile(r'[",;\t\r\n]|^\s|\s$|^$|^\\\.$')
+# An underscore inside a word is not emphasis, and a dollar sign starts a formula only if another one follows.
+MARKDOWN_MARKUP = re.compile(r"[\\`*\[\]|~]|(?<![^\W_])_|_(?![^\W_])|\$(?=[^$]*\$)")
 
 Rows = list[tuple[Any, ...]]
 Formatter = Callable[[Sequence[str], Iterator[Rows], bool], Iterator[str]]
@@ -109,13 +113,15 @@ def format_markdown(columns: Sequence[str], batches: Iterator[Rows], _: bool) ->
 
 
 def _escape_markdown(text: str) -> str:
-    return escape_control_chars(text).replace("|", "\\|")
+    """Escape text so that it renders as itself. HTML gets entities, because not every renderer accepts `\\<`."""
+    return escape_control_chars(html.escape(MARKDOWN_MARKUP.sub(r"\\\g<0>", text), quote=False))
 
 
 def format_csv(columns: Sequence[str], batches: Iterator[Rows], terminal: bool, delimiter: str = ",") -> Iterator[str]:
     """Format rows as CSV with a header.
 
     NULL is an empty field, and empty text is `""`. The `csv` module cannot make this distinction, so it is not used.
+    As in PostgreSQL's COPY, a NULL in the only column is therefore a blank line. Any other spelling would be text.
     """
     yield _csv_line(delimiter.join(map(_csv_field, columns)), terminal)
     for batch in batches:

@@ -7,6 +7,7 @@
     converter.py         converts raw fields to SQL values
     loader.py            inserts the batches and rejects bad rows
     exporter.py          `.export`
+    formula_guard.py     exported text that a spreadsheet would run as a formula
 
 Compressed files are not supported. A CSV delimiter other than comma, semicolon or tab needs a first line such as
 `sep=|`.

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TextIO
 
 from argosy.node.base.files import sync_file
+from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.session.result import Result
 from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_name, quote_name, split_word
@@ -28,9 +29,13 @@ from argosy.sql.shell.console.formats import (
 )
 from argosy.sql.shell.console.progress import progress_bar
 from argosy.sql.shell.transfer.context import TransferContext
+from argosy.sql.shell.transfer.formula_guard import FormulaGuard
 
-USAGE = "[OVERWRITE] FILE TABLE|SELECT …"
-OVERWRITE = re.compile(r"^OVERWRITE\s+", re.IGNORECASE)
+USAGE = "[OVERWRITE] [GUARD FORMULAS] FILE TABLE|SELECT …"
+OVERWRITE = re.compile(r"\bOVERWRITE\s+", re.IGNORECASE)
+GUARD_FORMULAS = re.compile(r"\bGUARD\s+FORMULAS\b", re.IGNORECASE)
+LEADING_OPTIONS = re.compile(r"^(?:(?:OVERWRITE|GUARD\s+FORMULAS)\s+)*", re.IGNORECASE)
+SPREADSHEET_SUFFIXES = (".csv", ".tsv")
 FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
     ".csv": format_csv,
     ".tsv": partial(format_csv, delimiter="\t"),
@@ -43,32 +48,52 @@ FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
 
 def export_rows(context: TransferContext, argument: str) -> None:
     """Run `.export`. On `ShellError`, `ArgosyError` or `OSError`, no file is created."""
-    overwrite = OVERWRITE.match(argument)
-    file, source = split_word(argument[overwrite.end() :] if overwrite else argument)
+    rest = LEADING_OPTIONS.sub("", argument)
+    options = argument.removesuffix(rest)
+    overwrite, guard_formulas = bool(OVERWRITE.search(options)), bool(GUARD_FORMULAS.search(options))
+    file, source = split_word(rest)
     if not source:
         raise ShellError(".export needs a file, and a table or query", f"usage: .export {USAGE}")
     path = Path(file).expanduser()
     formatter = FORMATTERS_BY_SUFFIX.get(path.suffix.lower())
     if formatter is None:
         raise ShellError(f"{path} has an unsupported extension; use one of {', '.join(FORMATTERS_BY_SUFFIX)}")
+    guard = FormulaGuard(guard_formulas) if path.suffix.lower() in SPREADSHEET_SUFFIXES else None
+    if guard_formulas and guard is None:
+        raise ShellError("GUARD FORMULAS applies only to .csv and .tsv files", f"omit it to write {path}")
     if not path.parent.is_dir():
         raise ShellError(f"directory {path.parent} does not exist")
     if path.exists() and not path.is_file():
         raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'not a regular file'}")
     if path.exists() and not overwrite:
         raise ShellError(f"{path} already exists", f"to replace it, run .export OVERWRITE {argument[:60]}")
-    text = f"SELECT * FROM {quote_name(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
-    if not isinstance(context.engine.parse(text).statement, ast.Query):
-        raise ShellError("only the rows of a table or a query can be exported")
-    result = context.run(context.session.execute(text))
+    result = context.run(context.session.execute(_query_text(context, source)))
     if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
         raise ShellError(f"two columns are named {duplicates[0]}", "give them different names with SELECT … AS …")
     with _atomic_write(path) as output:
-        count = _write(context, output, formatter, result)
+        count = _write(context, output, formatter, result, guard)
     context.screen.print_status(f"exported {format_row_count(count)} to {path}")
+    if guard is not None:
+        context.screen.write_error(guard.message())
 
 
-def _write(context: TransferContext, output: TextIO, formatter: Formatter, result: Result) -> int:
+def _query_text(context: TransferContext, source: str) -> str:
+    """Return the query for a table name or a query. Raises `ShellError` or `SqlError` for anything else."""
+    text = f"SELECT * FROM {quote_name(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
+    try:
+        statement = context.engine.parse(text).statement
+    except SqlError:
+        if GUARD_FORMULAS.search(source):
+            raise ShellError("GUARD FORMULAS must come before the file", f"usage: .export {USAGE}") from None
+        raise
+    if not isinstance(statement, ast.Query):
+        raise ShellError("only the rows of a table or a query can be exported")
+    return text
+
+
+def _write(
+    context: TransferContext, output: TextIO, formatter: Formatter, result: Result, guard: FormulaGuard | None
+) -> int:
     count = 0
     with progress_bar(context.screen, "writing", None) as progress:
 
@@ -77,9 +102,10 @@ def _write(context: TransferContext, output: TextIO, formatter: Formatter, resul
             for rows in context.batches(result):
                 count += len(rows)
                 progress.update(count, format_row_count(count))
-                yield rows
+                yield rows if guard is None else [guard.check_row(row) for row in rows]
 
-        output.writelines(formatter(result.columns, counted(), False))
+        columns = result.columns if guard is None else guard.check_row(result.columns)
+        output.writelines(formatter(columns, counted(), False))
     return count
 
 

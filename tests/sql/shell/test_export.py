@@ -1,5 +1,7 @@
 """Tests of `.export`: file contents, round trips through `.import`, and failures."""
 
+import csv
+
 import pytest
 
 from tests.sql.shell.import_output import import_succeeded
@@ -110,3 +112,61 @@ def test_export_sees_the_open_transaction(filled, tmp_path):
     filled.rows("DELETE FROM a WHERE k <> 1")
     assert filled.run_command(f".export {tmp_path / 'f.jsonl'} SELECT k FROM a") == "ok "
     assert (tmp_path / "f.jsonl").read_text() == '{"k": 1}\n'
+
+
+FORMULAS = ["=1+1", "+49 30", "-5", "@SUM(A1)", "\tx", "\rx", ' =HYPERLINK("a","b")']
+
+
+@pytest.fixture
+def formulas(shell):
+    shell.rows('CREATE TABLE f (k INTEGER PRIMARY KEY, "=t" TEXT, r REAL, n NUMERIC)')
+    for number, text in enumerate([*FORMULAS, "a=b", "'quoted"]):
+        shell.run(shell.session.execute("INSERT INTO f VALUES (?, ?, -0.5, -2)", (number - 100, text)))
+    return shell
+
+
+def read_cells(path):
+    with path.open(newline="") as file:
+        return list(csv.reader(file, delimiter="\t" if path.suffix == ".tsv" else ","))
+
+
+@pytest.mark.parametrize("name", ["f.csv", "f.tsv"])
+@pytest.mark.parametrize("options", ["OVERWRITE GUARD FORMULAS", "guard  formulas overwrite"])
+def test_guard_prefixes_text_and_headers_but_not_numbers(formulas, tmp_path, name, options):
+    path = tmp_path / name
+    path.write_text("before")
+    assert formulas.run_command(f".export {options} {path} f").startswith("ok GUARD FORMULAS changed 8 text cells ")
+    header, *rows = read_cells(path)
+    assert header == ["k", "'=t", "r", "n"] and rows[0] == ["-100", "'=1+1", "-0.5", "-2"]
+    assert [row[1] for row in rows] == [*["'" + each for each in FORMULAS], "a=b", "'quoted"]
+
+
+def test_unguarded_formulas_are_unchanged_and_cause_one_warning(formulas, tmp_path):
+    output = formulas.run_command(f".export {tmp_path}/f.csv f")
+    assert output.startswith("ok Warning: ") and output.count("\n") == 1
+    assert "8 text cells" in output and "GUARD FORMULAS" in output
+    assert [row[1] for row in read_cells(tmp_path / "f.csv")] == ["=t", *FORMULAS, "a=b", "'quoted"]
+    assert formulas.run_command(f".export {tmp_path}/f.jsonl f") == "ok "
+    assert formulas.run_command(f".export {tmp_path}/numbers.csv SELECT k, r, n FROM f") == "ok "
+
+
+def test_misused_guard_is_rejected(formulas, tmp_path):
+    assert "only to .csv and .tsv" in formulas.run_command(f".export GUARD FORMULAS {tmp_path}/f.json f")
+    for source in ("f GUARD FORMULAS", "GUARD FORMULAS f", "SELECT * FROM f GUARD FORMULAS"):
+        assert "must come before the file" in formulas.run_command(f".export {tmp_path}/f.csv {source}")
+    assert list(tmp_path.iterdir()) == []
+    (tmp_path / "f.csv").write_text("before")
+    assert "already exists" in formulas.run_command(
+        f".export GUARD FORMULAS {tmp_path}/f.csv SELECT 1 overwrite FROM f"
+    )
+
+
+@pytest.mark.parametrize("extension", ["csv", "tsv"])
+def test_single_column_round_trips_null_and_empty_text(shell, tmp_path, extension):
+    path = tmp_path / f"f.{extension}"
+    shell.rows("CREATE TABLE one (k INTEGER PRIMARY KEY, v TEXT)")
+    shell.rows(r"INSERT INTO one VALUES (1, NULL), (2, ''), (3, 'x'), (4, '\.'), (5, NULL)")
+    assert shell.run_command(f".export {path} SELECT v FROM one ORDER BY k") == "ok "
+    assert path.read_text() == 'v\n\n""\nx\n"\\."\n\n'
+    assert shell.run_command(f".import {path} two HEADER").startswith("ok ")
+    assert shell.rows("SELECT v FROM two ORDER BY line") == shell.rows("SELECT v FROM one ORDER BY k")

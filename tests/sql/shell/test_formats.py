@@ -1,0 +1,35 @@
+"""Tests that Markdown output renders as the original text."""
+
+from itertools import product
+
+import pytest
+from markdown_it import MarkdownIt
+
+from argosy.sql.shell.console.formats import format_markdown
+
+MARKUP = ["<script>alert(1)</script>", "&lt;", "[a](b)", "![a](b)", "<http://a>", "`a|b`", "**a**", "__a__", "~~a~~"]
+
+
+def markdown(header, values):
+    return "".join(format_markdown([header], iter([[(each,) for each in values]]), False))
+
+
+def rendered_cells(text):
+    """Return the (type, content) of each cell's inline elements."""
+    tokens = MarkdownIt("commonmark").enable(["table", "strikethrough"]).parse(text)
+    return [[(child.type, child.content) for child in each.children] for each in tokens if each.type == "inline"]
+
+
+@pytest.mark.parametrize("text", MARKUP)
+def test_markup_in_headers_and_values_renders_as_text(text):
+    assert rendered_cells(markdown(text, [text])) == [[("text", text)]] * 2
+
+
+def test_short_combinations_of_special_characters_render_as_text():
+    values = ["".join(each) for each in product("\\|_*`<&a", repeat=3)]
+    assert rendered_cells(markdown("v", values))[1:] == [[("text", each)] for each in values]
+
+
+def test_ordinary_text_stays_readable():
+    lines = markdown("first_name", [-1.5, "$5 (net)", "$x$", "a\nb", "a\\nb"]).splitlines()
+    assert lines == ["| first_name |", "| --- |", "| -1.5 |", "| $5 (net) |", r"| \$x$ |", r"| a\nb |", r"| a\\nb |"]

@@ -6,7 +6,8 @@ This module handles the signals, the log and the shutdown sequence. `argosy/runt
 
 import resource
 import signal
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from itertools import cycle
 from math import inf
 from typing import Any
@@ -14,6 +15,8 @@ from typing import Any
 import click
 import trio
 
+from argosy.cli.support.event_log import EventLog
+from argosy.cli.support.event_observer import EventObserver
 from argosy.cli.support.log import node_log
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.options import DEFAULT_ADDRESS, StrictFloatRange
@@ -29,6 +32,7 @@ from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.txn.protocol.config import retention_for
 
 DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
+EVENT_FLUSH_SECONDS = 1.0  # The time between two batches of cluster events in the log.
 REPAIRS_MAX = 5  # The node exits if it finds corruption more often than this within the window.
 REPAIR_WINDOW_SECONDS = 3600.0
 ANY_NODE = 0  # The node id to dial when the peer's id is unknown.
@@ -153,7 +157,10 @@ def _serve_and_close(
                 f"this node already belongs to cluster {node.identity.cluster.hex()[:8]}; --join is used "
                 "only to find the other nodes if all their addresses have changed"
             )
-        trio.run(_serve, node, log, seeds, peer_monitor, cert_monitor)
+        elif seeds:
+            log.info("joined the cluster", node=node.identity.node)
+        with _logged_events(node, log) as events:
+            trio.run(_serve, node, log, seeds, peer_monitor, cert_monitor, events)
         if node.store.removed_from_cluster:
             log.info(node.event_loop.stop_reason)
         elif node.event_loop.stop_reason is not None:
@@ -162,6 +169,17 @@ def _serve_and_close(
         gc_tuner.uninstall()
         node.close()
     log.info("stopped")
+
+
+@contextmanager
+def _logged_events(node: LocalNode, log: Any) -> Iterator[EventLog]:
+    """Collect the node's cluster events, and log the last ones when the block ends, even after a failure."""
+    events = EventLog(log)
+    node.store.observer = EventObserver(node.store.replicas.by_group, events)
+    try:
+        yield events
+    finally:
+        events.flush()
 
 
 class _Terminated(BaseException):
@@ -207,7 +225,12 @@ def _parse_label(text: str) -> tuple[str, str]:
 
 
 async def _serve(
-    node: LocalNode, log: Any, seeds: list[str], peer_monitor: PeerMonitor, cert_monitor: CertificateMonitor | None
+    node: LocalNode,
+    log: Any,
+    seeds: list[str],
+    peer_monitor: PeerMonitor,
+    cert_monitor: CertificateMonitor | None,
+    events: EventLog,
 ) -> None:
     """Run the event loop until the node stops.
 
@@ -232,6 +255,7 @@ async def _serve(
             nursery.start_soon(run_driver)
             nursery.start_soon(_discover_peers, node, log, seeds)
             nursery.start_soon(_run_monitors, node, log, peer_monitor, cert_monitor)
+            nursery.start_soon(_flush_events, events)
             async for number in signals:
                 log.info("stopping", signal=signal.Signals(number).name)
                 if stopping:
@@ -257,6 +281,12 @@ async def _run_monitors(
         peer_monitor.poll(node.store.outbox.connection_by_node)
         if cert_monitor is not None:
             cert_monitor.poll()
+
+
+async def _flush_events(events: EventLog) -> None:
+    while True:
+        await trio.sleep(EVENT_FLUSH_SECONDS)
+        events.flush()
 
 
 async def _discover_peers(node: LocalNode, log: Any, seeds: list[str]) -> None:

@@ -132,6 +132,11 @@ class StopGroup:
     merge_id: int
 
 
+@dataclass(frozen=True, slots=True)
+class NotifyObserver:
+    """An effect of a rare change that operators want to know about: call the store's `ReplicaObserver`."""
+
+
 class ApplyResult(FastStruct):
     """The result of applying one entry. The reply and effects are the same on every replica.
 
@@ -141,7 +146,7 @@ class ApplyResult(FastStruct):
 
     reply: Any
     wake_tokens: Sequence[Hashable] = ()
-    effects: Sequence[StartGroup | StopGroup] = ()
+    effects: Sequence[StartGroup | StopGroup | NotifyObserver] = ()
     wait: Wait | None = None
     batch_waits: Mapping[int, Wait] | None = None
 

@@ -1,6 +1,7 @@
 """A replica of a Raft group, and the managers that all replicas of a node share.
 
 - `context`: the interface through which replicas use the store.
+- `observer`: the interface that reports splits, merges, and changes of leaders and members.
 - `replica`: connects a Raft core to a state machine, and tracks requests until they are answered.
 - `proposal_batch`: combines several commands into one log entry.
 - `follower_reads`: serves reads on a replica that is not the leader.

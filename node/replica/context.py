@@ -15,6 +15,7 @@ from argosy.node.protocol.messages import NotLeader
 from argosy.node.protocol.ports import NodeIdentity, StateStorePort
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import RaftMessage
+from argosy.node.replica.observer import ReplicaObserver
 from argosy.node.replica.reply_budget import ReplyBudget
 
 if TYPE_CHECKING:
@@ -49,6 +50,7 @@ class StoreContext:
         self.keys_scanned = 0  # The number of keys that queries have scanned in this step. Each read adds its own.
         # The unsent reply bytes. While its total is 0, reads skip `reject_read_if_over_budget`.
         self.reply_budget = ReplyBudget()
+        self.observer = ReplicaObserver()  # The node's owner may replace it before the first step.
 
     # -- scheduling ------------------------------------------------------------------------------------------------
 

@@ -299,6 +299,7 @@ class ReplicaManager:
             self._end_quarantine(group_id, replica_id)
         elif replica is not None and replica.replica_id <= replica_id:
             self._destroy(replica, replica_id, None if replica.machine is None else replica.machine.span())
+            self._store.observer.on_removed(replica)
 
     def _end_quarantine(self, group_id: int, replica_id: int) -> None:
         """End a quarantine: a healthy quorum has removed the replica, so its log and its old rows are not needed."""

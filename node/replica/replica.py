@@ -26,10 +26,12 @@ from argosy.node.protocol.state_machine import (
     Answer,
     ApplyResult,
     GrantReadIndex,
+    NotifyObserver,
     Proposal,
     Request,
     StartGroup,
     StateMachine,
+    StopGroup,
     Wait,
 )
 from argosy.node.raft.core import Raft
@@ -39,6 +41,7 @@ from argosy.node.raft.messages import (
     COMMAND,
     Configuration,
     Entry,
+    EntryId,
     EntryKind,
     Propose,
     ReadIndex,
@@ -377,6 +380,7 @@ class Replica:
         if leader_term and not self.leader_term and raft.can_serve and self.machine is not None:
             self.leader_term = raft.term
             self.machine.on_become_leader(raft.term)
+            self.store.observer.on_leadership_changed(self, raft.term, True)
             self.unpark(LEADER_READY_TOKEN)
 
     def _on_leadership_lost(self) -> None:
@@ -386,6 +390,7 @@ class Replica:
         """
         if self.leader_term:
             assert self.machine is not None, "a former leader must have a state machine"
+            self.store.observer.on_leadership_changed(self, self.leader_term, False)
             self.leader_term = 0
             self.machine.on_step_down()
         self.batch_window, pending = None, self.pending()
@@ -475,14 +480,7 @@ class Replica:
                 request = proposed.pop(index, None) if proposed else None
                 applied = machine.apply(body, request)
                 if applied.effects:
-                    self.store.state.commit_batch(self.group_id, index - 1, None)
-                    for effect in applied.effects:
-                        if isinstance(effect, StartGroup):
-                            self.store.replicas.apply_split(self, effect)
-                        else:
-                            # The merged span must be durable no later than the other replica's tombstone.
-                            self._commit_batch(index)
-                            self.store.replicas.apply_merge(self, effect)
+                    self._apply_effects(EntryId(index, entry.term), applied.effects)
                 if request is not None:
                     for each, outcome in split_outcomes(request, applied):
                         self._reply_applied(each, outcome)
@@ -491,7 +489,9 @@ class Replica:
                 for token in applied.wake_tokens:
                     self.unpark(token)
             elif kind == EntryKind.CONFIGURATION:
+                previous = self.configuration
                 self.configuration = machine.configuration = decode_configuration(body)
+                self.store.observer.on_configuration_changed(self, EntryId(index, entry.term), previous)
                 config_changed = True
             elif body == CHECKPOINT:
                 self._commit_batch(index)
@@ -501,6 +501,22 @@ class Replica:
         self.raft.applied_to(index - 1)
         if config_changed:
             self._on_configuration_applied()
+
+    def _apply_effects(self, entry: EntryId, effects: Sequence[StartGroup | StopGroup | NotifyObserver]) -> None:
+        store = self.store
+        if not all(isinstance(effect, NotifyObserver) for effect in effects):
+            store.state.commit_batch(self.group_id, entry.index - 1, None)
+        for effect in effects:
+            if isinstance(effect, StartGroup):
+                store.replicas.apply_split(self, effect)
+                store.observer.on_split(self, entry, effect.group_id)
+            elif isinstance(effect, StopGroup):
+                # The merged span must be durable no later than the other replica's tombstone.
+                self._commit_batch(entry.index)
+                store.observer.on_merge(self, entry, effect.group_id)
+                store.replicas.apply_merge(self, effect)
+            else:
+                store.observer.on_notified(self, entry)
 
     def _on_configuration_applied(self) -> None:
         """Answer the membership changes that the applied configuration completes, and remove this replica if needed.

@@ -272,6 +272,7 @@ class SnapshotManager:
         replica.machine.restore(replica.machine.encode_state())
         self._store.schedule(replica)
         replica.raft.step(SnapshotApplied(base, configuration))
+        self._store.observer.on_snapshot_restored(replica)
 
 
 def _overlaps(first: bytes, last: bytes, other: StateMachine) -> bool:

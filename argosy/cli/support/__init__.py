@@ -7,6 +7,8 @@ output.py        tables, sizes, durations and keys
 json_output.py   the `--json` serializers
 streams.py       closed or full output streams
 log.py           the log of `argosy start`
+event_log.py     the names and the rate limit of cluster events in that log
+event_observer.py  joins, splits, merges, moves and leadership changes as such events
 monitors.py      health, peer and certificate warnings of a running node
 cert_expiry.py   certificate expiry warnings
 """

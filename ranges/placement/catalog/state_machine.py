@@ -12,7 +12,16 @@ from argosy.node.base.codec import decode
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
 from argosy.node.protocol.messages import Done, DropReplica, Refused
-from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StateMachine, StateView, Wait
+from argosy.node.protocol.state_machine import (
+    Answer,
+    ApplyResult,
+    NotifyObserver,
+    Proposal,
+    Request,
+    StateMachine,
+    StateView,
+    Wait,
+)
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
@@ -59,6 +68,7 @@ from argosy.ranges.placement.scheduler.health import (
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 
 WINDOW_TOKEN = ("window",)  # parks timestamp requests until the window is extended
+NODES_CHANGED = (NotifyObserver(),)  # the effects of a command that writes node records
 # Called with (catalog, term). The coroutine runs for as long as this replica leads in that term.
 RunController = Callable[["ClusterCatalog", int], Coro[None]]
 
@@ -243,7 +253,7 @@ class ClusterCatalog:
             self._storage.put_token(message.token, node)
         record = self.nodes.get(node, NodeRecord(node, 0, "up", message.address, message.labels))
         self._put_node(replace(record, address=message.address, labels=message.labels))
-        return ApplyResult(JoinResponse(self._storage.cluster_id(), node, self._pd_addresses()))
+        return ApplyResult(JoinResponse(self._storage.cluster_id(), node, self._pd_addresses()), effects=NODES_CHANGED)
 
     def _apply_put_node(self, message: PutNode) -> ApplyResult:
         return self._update_node(with_incarnation(self.nodes.get(message.node), message))
@@ -258,7 +268,7 @@ class ClusterCatalog:
         if isinstance(row, Refused):
             return ApplyResult(row)
         self._put_node(row)
-        return ApplyResult(Done())
+        return ApplyResult(Done(), effects=NODES_CHANGED)
 
     def _apply_set_settings(self, message: SetSettings) -> ApplyResult:
         self.settings = message.settings
@@ -298,7 +308,7 @@ class ClusterCatalog:
         self.next_ids = apply_recovery(message, self._storage, self.merges)
         for row in recovered_node_records(message, self.nodes):
             self._put_node(row)
-        return ApplyResult(Done())
+        return ApplyResult(Done(), effects=NODES_CHANGED)
 
     def _apply_put_descriptors(self, message: PutDescriptors) -> ApplyResult:
         entries = [RangeEntry(*pair) for pair in zip(message.descriptors, message.next_replica_ids, strict=True)]

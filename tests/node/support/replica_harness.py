@@ -27,6 +27,7 @@ from argosy.node.raft.messages import (
     VoteReply,
 )
 from argosy.node.replica.admin import handle_admin_request
+from argosy.node.replica.observer import ReplicaObserver
 from argosy.node.replica.replica import Replica
 from argosy.node.replica.reply_budget import ReplyBudget
 
@@ -145,6 +146,7 @@ class FakeStore:
         self.calls: CallLog = []
         self.state = FakeStateStore(self.calls)
         self.reply_budget = ReplyBudget()
+        self.observer = ReplicaObserver()
         self.is_partitioned = lambda: False
         self.settings = settings
         self.sent: list[tuple[int, Any]] = []

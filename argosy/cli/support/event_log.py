@@ -1,0 +1,79 @@
+"""The rate limit of a node's cluster events: a few lines per flush, with counts for the events that do not fit."""
+
+from collections import Counter
+from enum import Enum
+from typing import Any
+
+LINES_PER_FLUSH_MAX = 5  # This includes the summary line.
+SUMMARY_EVENT = "more events"
+
+
+class Event(Enum):
+    """The names of the events, from the most important to the least. Log parsers depend on these values."""
+
+    NODE_JOINED = "node joined"
+    NODE_STATE_CHANGED = "node changed state"
+    NODE_RESTARTED = "node restarted"
+    PD_LEADERSHIP_GAINED = "became placement driver leader"
+    PD_LEADERSHIP_LOST = "stopped being placement driver leader"
+    RANGE_SPLIT = "range split"
+    RANGE_MERGED = "range merged"
+    REPLICA_MOVED = "replica moved"
+    REPLICA_ADDED = "replica added"
+    REPLICA_REMOVED = "replica removed"
+    SNAPSHOT_RESTORED = "restored snapshot"
+    REPLICA_DELETED = "deleted local replica"
+    LEADERSHIP_GAINED = "became range leader"
+    LEADERSHIP_LOST = "stopped being range leader"
+
+
+class EventLog:
+    """A buffer of the events since the last flush. It counts all of them, and keeps the first few of each kind.
+
+    `log` needs the method `info`. Only `flush` calls it.
+    """
+
+    def __init__(self, log: Any) -> None:
+        self._log = log
+        self._counts: Counter[Event] = Counter()
+        self._kept: list[tuple[Event, dict[str, object]]] = []  # These are in the order in which they happened.
+        self._replayed = 0
+
+    def add(self, event: Event, **fields: object) -> None:
+        """Record an event. Text in `fields` must already be escaped."""
+        self._counts[event] += 1
+        if self._counts[event] <= LINES_PER_FLUSH_MAX:
+            self._kept.append((event, fields))
+
+    def add_replayed(self) -> None:
+        """Count an event from before this node's start. It has probably been logged already, so it gets no line."""
+        self._replayed += 1
+
+    def flush(self) -> None:
+        """Log the buffered events. Each one either gets a line of its own or is counted in a shared line."""
+        counts, kept, replayed = self._counts, self._kept, self._replayed
+        self._counts, self._kept, self._replayed = Counter(), [], 0
+        if replayed:
+            self._log.info("replayed changes from before the restart", count=replayed)
+        summarized = _summarized_counts(counts, LINES_PER_FLUSH_MAX - bool(replayed))
+        for event, fields in kept:
+            if event.value not in summarized:
+                self._log.info(event.value, **fields)
+        if summarized:
+            self._log.info(SUMMARY_EVENT, counts=summarized)
+
+
+def _summarized_counts(counts: Counter[Event], lines: int) -> dict[str, int]:
+    """Return the counts of the kinds of events that do not fit into `lines` lines, by name.
+
+    A kind is logged in full or not at all, so a thousand leadership changes do not hide the one split among them.
+    """
+    if counts.total() <= lines:
+        return {}
+    free_lines, summarized = lines - 1, {}
+    for event in Event:
+        if counts[event] <= free_lines:
+            free_lines -= counts[event]
+        else:
+            summarized[event.value] = counts[event]
+    return summarized

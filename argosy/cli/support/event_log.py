@@ -55,25 +55,29 @@ class EventLog:
         self._counts, self._kept, self._replayed = Counter(), [], 0
         if replayed:
             self._log.info("replayed changes from before the restart", count=replayed)
-        summarized = _summarized_counts(counts, LINES_PER_FLUSH_MAX - bool(replayed))
+        quotas = _line_quotas(counts, LINES_PER_FLUSH_MAX - bool(replayed))
         for event, fields in kept:
-            if event.value not in summarized:
+            if quotas[event]:
+                quotas[event] -= 1
+                counts[event] -= 1
                 self._log.info(event.value, **fields)
-        if summarized:
-            self._log.info(SUMMARY_EVENT, counts=summarized)
+        if counts.total():
+            self._log.info(SUMMARY_EVENT, counts={event.value: counts[event] for event in Event if counts[event]})
 
 
-def _summarized_counts(counts: Counter[Event], lines: int) -> dict[str, int]:
-    """Return the counts of the kinds of events that do not fit into `lines` lines, by name.
+def _line_quotas(counts: Counter[Event], lines: int) -> Counter[Event]:
+    """Return how many events of each kind get a line of their own, if there are `lines` lines including the summary.
 
-    A kind is logged in full or not at all, so a thousand leadership changes do not hide the one split among them.
+    The kinds that fit in full come first, so that a thousand splits do not hide the one move among them. The lines that
+    remain show the first events of the other kinds. A few of many leadership changes would tell the reader nothing.
     """
     if counts.total() <= lines:
-        return {}
-    free_lines, summarized = lines - 1, {}
+        return counts.copy()
+    quotas: Counter[Event] = Counter()
     for event in Event:
-        if counts[event] <= free_lines:
-            free_lines -= counts[event]
-        else:
-            summarized[event.value] = counts[event]
-    return summarized
+        if quotas.total() + counts[event] < lines:
+            quotas[event] = counts[event]
+    for event in Event:
+        if not quotas[event] and event not in (Event.LEADERSHIP_GAINED, Event.LEADERSHIP_LOST):
+            quotas[event] = min(counts[event], lines - 1 - quotas.total())
+    return quotas

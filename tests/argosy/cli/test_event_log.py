@@ -39,6 +39,15 @@ def test_burst_is_counted_and_does_not_hide_rare_events(events, lines):
     assert lines == [("range split", {"key": "m"}), ("more events", {"counts": {"became range leader": 1000}})]
 
 
+def test_spare_lines_show_the_first_splits_of_a_burst(events, lines):
+    for number in range(7):
+        events.add(Event.RANGE_SPLIT, range=number)
+    events.add(Event.REPLICA_MOVED)
+    events.flush()
+    splits = [("range split", {"range": each}) for each in range(3)]
+    assert lines == [*splits, ("replica moved", {}), ("more events", {"counts": {"range split": 4}})]
+
+
 def test_every_event_is_logged_or_counted_within_five_lines(events, lines):
     rng = Random(1)
     for _ in range(500):

@@ -26,8 +26,8 @@ CELL_CHARS_MAX = 1_000  # The table format cuts longer values. The other formats
 CONSOLE_WIDTH = 1_000_000  # Effectively unlimited, because the pager scrolls sideways.
 NUMBERS = (int, float, Decimal)
 NULL = "NULL"
-# PostgreSQL's COPY can take an unquoted `\.` for the end of the data.
-NEEDS_QUOTES = re.compile(r'[",;\t\r\n]|^\s|\s$|^$|^\\\.$')
+# Readers detect the delimiter, so all common ones are quoted. PostgreSQL's COPY can take a bare `\.` as the end.
+NEEDS_QUOTES = re.compile(r'[",;|\t\r\n]|^\s|\s$|^$|^\\\.$')
 # An underscore inside a word is not emphasis, and a dollar sign starts a formula only if another one follows.
 MARKDOWN_MARKUP = re.compile(r"[\\`*\[\]|~]|(?<![^\W_])_|_(?![^\W_])|\$(?=[^$]*\$)")
 

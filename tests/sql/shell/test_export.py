@@ -165,8 +165,8 @@ def test_misused_guard_is_rejected(formulas, tmp_path):
 def test_single_column_round_trips_null_and_empty_text(shell, tmp_path, extension):
     path = tmp_path / f"f.{extension}"
     shell.rows("CREATE TABLE one (k INTEGER PRIMARY KEY, v TEXT)")
-    shell.rows(r"INSERT INTO one VALUES (1, NULL), (2, ''), (3, 'x'), (4, '\.'), (5, NULL)")
+    shell.rows(r"INSERT INTO one VALUES (1, NULL), (2, ''), (3, 'x|y'), (4, '\.'), (5, NULL)")
     assert shell.run_command(f".export {path} SELECT v FROM one ORDER BY k") == "ok "
-    assert path.read_text() == 'v\n\n""\nx\n"\\."\n\n'
+    assert path.read_text() == 'v\n\n""\n"x|y"\n"\\."\n\n'
     assert shell.run_command(f".import {path} two HEADER").startswith("ok ")
     assert shell.rows("SELECT v FROM two ORDER BY line") == shell.rows("SELECT v FROM one ORDER BY k")

@@ -1,6 +1,9 @@
 """The code behind `argosy.open` and `argosy.connect`, which joins the I/O-free layers to real sockets and disks.
 
-- `entry`: `open`, `connect`, and the context manager that they return.
+- `entry`: `open` and `connect`.
+- `handles`: the database that they return, and its lifetime.
+- `shared`: a data directory that several processes use at once.
+- `attach`: access to the node that already runs on a data directory.
 - `embedded`: the synchronous API over a node in the caller's process.
 - `remote`: a client's connection to a cluster, and the synchronous API over it.
 - `seeds`: the check that all of a client's addresses lead to one cluster.

@@ -29,12 +29,12 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
 
 
 @contextmanager
-def open_blocking(options: NodeOptions, nearest: bool = False) -> Iterator[Database]:
+def open_blocking(options: NodeOptions, nearest: bool, timeout: float) -> Iterator[Database]:
     """Start an embedded node and yield its `Database`. The node stops at the end of the block."""
     node = LocalNode(options, NodeSettings())
     driver = BlockingDriver(node.event_loop)
     try:
         driver.start()
-        yield Database(make_core(node, nearest), driver)
+        yield Database(make_core(node, nearest, timeout), driver)
     finally:
         driver.close(node.close)

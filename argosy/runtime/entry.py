@@ -1,31 +1,38 @@
-"""`argosy.open` and `argosy.connect`, and the context manager that they return.
+"""`argosy.open` and `argosy.connect`, which check their arguments and choose what to open.
 
 The implementations are imported on first use. Importing trio alone takes about a quarter of a command's startup time.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from functools import partial
 from os import PathLike
+from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 
+from argosy.node.base.errors import DirectoryError
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
+from argosy.node.transport.address import parse_address_list
+from argosy.runtime.handles.handle import ENTERED_MESSAGE, DatabaseHandle, make_handle
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, retention_for
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase
-    from argosy.api.sync import Database
+    from argosy.runtime.local_node import NodeOptions
+    from argosy.runtime.remote import ClusterConnection
 
 
-ENTER_HINT = (
-    "enter it first, as in `with argosy.open(...) as db:`, or use contextlib.ExitStack to keep it open beyond one block"
-)
+MEMORY_PATH = ":memory:"
+TIMEOUT_SECONDS_MAX = 86_400
+ENTER_HINT = "enter it first using `with`, or use contextlib.ExitStack to keep it open beyond one block"
 ReadMode = Literal["leader", "nearest"]
 SyncT = TypeVar("SyncT")
 AsyncT = TypeVar("AsyncT")
 
 
 class DatabaseContext(Generic[SyncT, AsyncT]):
-    """A database that is not open yet.
+    """A simulated cluster of `argosy.testing` that is not open yet.
 
     Enter it using `with` to get the synchronous API, or using `async with` under trio to get the async API. It can be
     entered only once.
@@ -52,7 +59,7 @@ class DatabaseContext(Generic[SyncT, AsyncT]):
 
     def _check_not_entered(self) -> None:
         if self._manager is not None:
-            raise RuntimeError("this context manager can be entered only once; call the function that created it again")
+            raise RuntimeError(ENTERED_MESSAGE)
 
     @uninterruptible
     def __enter__(self) -> SyncT:
@@ -87,6 +94,8 @@ class DatabaseContext(Generic[SyncT, AsyncT]):
 def open(
     path: str | PathLike[str],
     *,
+    shared: bool = False,
+    timeout: float = OPERATION_TIMEOUT_SECONDS,
     listen: str | None = None,
     advertise: str | None = None,
     join: str | None = None,
@@ -95,12 +104,15 @@ def open(
     insecure: bool = False,
     retention_seconds: float = 3_600.0,
     reads: ReadMode = "leader",
-) -> "DatabaseContext[Database, AsyncDatabase]":
-    """Open the data directory `path` as a node embedded in this process, creating the directory if needed.
+) -> DatabaseHandle:
+    """Open the data directory `path`, creating it if needed. `":memory:"` gives a throw-away database.
 
-    Enter the result using `with`, or `async with` under trio. To keep the database open beyond one block, enter it
-    through a `contextlib.ExitStack`.
+    Use the result directly and call its `close`, or enter it using `with` or `async with`. Under a running event loop,
+    the database is opened only when it is entered or first used.
 
+    - `shared=True` lets several processes use the directory. One of them runs the node, and another takes over when it
+      exits. The options for the node apply only while this process runs it.
+    - `timeout` is the limit in seconds for each operation, and for reaching the node of a shared directory.
     - `listen` is the `host:port` on which other nodes and clients can connect. Without it, no port is opened.
     - `join` is the `host:port` of any node of a cluster to join. While that cluster does not answer, a new node retries
       for `join_seconds` (0 for one attempt) and logs the reason to the "argosy" logger. Then it raises `AddressError`.
@@ -110,61 +122,120 @@ def open(
 
     Raises `DirectoryError` if the directory is in use or belongs to something else, or if `path` is a network address.
     """
-    from argosy.node.base.errors import DirectoryError
-    from argosy.runtime.embedded import open_blocking
     from argosy.runtime.local_node import NodeOptions
-    from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, retention_for
 
-    if path == "" or is_address(path):
+    if path == MEMORY_PATH:
+        _check_private(shared=shared, listen=listen is not None, join=join is not None)
+    elif path == "" or is_address(path):
         raise DirectoryError(
             f"{path!r} is not a directory path; use argosy.connect(...) for a network address, or start the "
             "path with './'"
         )
     if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
         raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
+    retention, nearest, timeout = retention_for(retention_seconds), is_nearest(reads), check_timeout(timeout)
+    # The paths are absolute because a first use, a takeover or a forked child may come after a chdir.
+    directory, tls_dir = (path if path == MEMORY_PATH else Path(path).absolute()), _absolute(tls_dir)
     options = NodeOptions(
-        path, listen, advertise, join, (), tls_dir, bool(insecure), retention_for(retention_seconds), join_seconds
+        directory, listen, advertise, join, (), tls_dir, bool(insecure), retention, join_seconds, shared=bool(shared)
     )
-    nearest = is_nearest(reads)
+    if shared:
+        from argosy.runtime.shared.standby import connect_shared
 
-    def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
-        from argosy.runtime import async_entry
-
-        return async_entry.open_async(options, nearest, OPERATION_TIMEOUT_SECONDS)
-
-    return DatabaseContext(lambda: open_blocking(options, nearest), open_async)
+        return _client_handle(lambda: connect_shared(options, nearest, timeout))
+    return _embedded_handle(options, nearest, timeout)
 
 
 def connect(
-    addresses: str, *, tls_dir: str | PathLike[str] | None = None, reads: ReadMode = "leader"
-) -> "DatabaseContext[Database, AsyncDatabase]":
-    """Connect to a cluster. `addresses` is the `host:port` of one or more of its nodes, separated by commas.
+    addresses: str | Sequence[str],
+    *,
+    timeout: float = OPERATION_TIMEOUT_SECONDS,
+    tls_dir: str | PathLike[str] | None = None,
+    reads: ReadMode = "leader",
+) -> DatabaseHandle:
+    """Connect to a cluster. `addresses` is the `host:port` of one or more nodes, in a list or separated by commas.
 
-    Enter the result using `with`, or `async with` under trio.
+    Use the result directly and call its `close`, or enter it using `with` or `async with`. Under a running event loop,
+    the connection is made only when it is entered or first used. A forked child connects again by itself.
 
+    - `timeout` is the limit in seconds for connecting, and for each operation.
     - `tls_dir` is a directory with the cluster's CA certificate and this client's certificate and key.
     - `reads="nearest"` sends reads, including those in transactions, to the node that was reached first if it has a
       replica of the range. That replica checks with the leader before it answers. The data is just as fresh and the
       leader does less work, but the read takes longer.
 
-    Entering raises `AddressError` if no node answers or the addresses lead to different clusters, and `Unavailable` if
-    a node answers but the placement driver does not, for example after the loss of a quorum.
+    Raises `AddressError` if no node answers or the addresses lead to different clusters, and `Unavailable` if a node
+    answers but the placement driver does not, for example after the loss of a quorum.
     """
-    from argosy.runtime.remote import ClusterConnection, connect_blocking
+    from argosy.runtime.remote import ClusterConnection
 
-    nearest = is_nearest(reads)
+    nearest, timeout, tls_dir = is_nearest(reads), check_timeout(timeout), _absolute(tls_dir)
+    seeds = _join_addresses(addresses)
+    return _client_handle(lambda: ClusterConnection(seeds, tls_dir, nearest=nearest, timeout=timeout))
+
+
+def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:
+    from argosy.runtime.embedded import open_blocking
+
+    def open_async(options: "NodeOptions") -> "AbstractAsyncContextManager[AsyncDatabase]":
+        from argosy.runtime import async_entry
+
+        return async_entry.open_async(options, nearest, timeout)
+
+    open_sync = partial(open_blocking, nearest=nearest, timeout=timeout)
+    if options.data_dir != MEMORY_PATH:
+        return make_handle(lambda: open_sync(options), lambda: open_async(options), reconnects=False)
+    from argosy.runtime.handles.memory import open_temporary, open_temporary_async
+
+    return make_handle(
+        lambda: open_temporary(options, open_sync), lambda: open_temporary_async(options, open_async), reconnects=False
+    )
+
+
+def _client_handle(make_connection: "Callable[[], ClusterConnection]") -> DatabaseHandle:
+    from argosy.runtime.remote import connect_blocking
 
     def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
         from argosy.runtime import async_entry
 
-        return async_entry.connect_async(lambda: ClusterConnection(addresses, tls_dir, nearest=nearest))
+        return async_entry.connect_async(make_connection)
 
-    return DatabaseContext(lambda: connect_blocking(addresses, tls_dir, nearest), open_async)
+    return make_handle(lambda: connect_blocking(make_connection), open_async, reconnects=True)
+
+
+def _check_private(**given: bool) -> None:
+    for name, is_given in given.items():
+        if is_given:
+            raise ValueError(f'a ":memory:" database is private and cannot be used with {name}; pass a directory')
+
+
+def _absolute(path: str | PathLike[str] | None) -> Path | None:
+    return None if path is None else Path(path).absolute()
+
+
+def _join_addresses(addresses: str | Sequence[str]) -> str:
+    """Return the addresses separated by commas. Raises `AddressError` if there is none or one is invalid."""
+    is_list = isinstance(addresses, Collection) and not isinstance(addresses, (str, bytes, bytearray)) and addresses
+    parts: list[Any] = list(addresses) if is_list else [addresses]
+    for each in parts:
+        parse_address_list(each)
+    return ",".join(parts)
+
+
+def check_timeout(timeout: float) -> float:
+    """Return a valid `timeout` as a float. Raises TypeError or ValueError."""
+    if isinstance(timeout, bool) or not isinstance(timeout, (int, float)):
+        raise TypeError(f"timeout must be a number of seconds, not {timeout!r}")
+    if not 0 < timeout <= TIMEOUT_SECONDS_MAX:
+        raise ValueError(f"timeout must be more than 0 and at most {TIMEOUT_SECONDS_MAX} seconds, not {timeout!r}")
+    return float(timeout)
 
 
 def is_address(target: object) -> bool:
     """Return whether `target` is a network address or URL rather than a directory path."""
-    return isinstance(target, str) and ("://" in target or (":" in target and "/" not in target))
+    if not isinstance(target, str) or target == MEMORY_PATH:
+        return False
+    return "://" in target or (":" in target and "/" not in target)
 
 
 def is_nearest(reads: str) -> bool:

@@ -47,7 +47,7 @@ EMBEDDED_ADDRESS = "127.0.0.1:0"  # the placeholder address of a node that does 
 
 @dataclass(frozen=True, slots=True)
 class NodeOptions:
-    """The data directory and network options of a node. Without `listen`, only this process can use the node."""
+    """The data directory and network options of a node. Without `listen`, only this machine can use the node."""
 
     data_dir: str | PathLike[str]
     listen: str | None = None
@@ -58,9 +58,11 @@ class NodeOptions:
     insecure: bool = False
     retention: Retention = DEFAULT_RETENTION
     join_seconds: float = 0.0  # how long to keep trying to join; 0 means one attempt
+    attachable: bool = True  # whether the node listens on the directory's Unix socket
+    shared: bool = False  # whether that socket is required, and is a file in the directory
 
 
-def _validate_options(options: NodeOptions) -> None:
+def validate_options(options: NodeOptions) -> None:
     """Raise `AddressError` for an unusable address, or `NodeError` for an invalid label."""
     for address in (options.listen, options.advertise):
         if address is not None:
@@ -81,7 +83,7 @@ class LocalNode:
     """An open node. One driver runs its `event_loop`; call `close` after that driver has stopped.
 
     `is_new` is true if the data directory belonged to no cluster before this start. `address` is the advertised
-    address.
+    address. `locked` is the data directory if the caller has locked it already. The node then owns that lock.
 
     If startup fails partway, everything opened so far is closed. The state store is then not flushed, because an
     interrupt may have consumed a reply of its writer process.
@@ -93,8 +95,10 @@ class LocalNode:
         settings: NodeSettings,
         on_event: Callable[..., None] = lambda event, **facts: None,
         inspect_first: bool = False,
+        locked: DataDir | None = None,
     ) -> None:
-        self._closers: list[Callable[[], None]] = []
+        self._closers: list[Callable[[], None]] = [] if locked is None else [locked.close]
+        self._locked = locked
         self._hello: Callable[[], Hello] = lambda: UNINITIALIZED_HELLO
         self._started = False
         try:
@@ -116,7 +120,7 @@ class LocalNode:
     def _open(
         self, options: NodeOptions, settings: NodeSettings, on_event: Callable[..., None], inspect_first: bool
     ) -> None:
-        _validate_options(options)
+        validate_options(options)
         contexts = None if options.tls_dir is None else tls.TlsContexts(options.tls_dir, is_node=True)
         clock, resolver = Clock(), DnsResolver()
         self._closers.append(resolver.close)
@@ -125,8 +129,7 @@ class LocalNode:
         self._closers.append(self.event_loop.close)
         listening = EMBEDDED_ADDRESS if options.listen is None else transport.listen(options.listen, options.insecure)
         self.address = format_address(*parse_address(options.advertise)) if options.advertise else listening
-        directory = open_data_dir(Path(options.data_dir).absolute())  # The program may call chdir later.
-        self._closers.append(directory.close)
+        directory = self._open_directory(options)
         state_store = self._state_store = open_state_store(
             directory.state_path, self.event_loop.notify, affected_groups, inspect_first
         )
@@ -163,6 +166,26 @@ class LocalNode:
         self._closers.append(lambda: self._record_superseding_address(directory))
         self.event_loop.attach(self.store, log_store, state_store)
         self._closers.append(transport.disconnect_all)  # This runs first, because the flush can be slow.
+        self._listen_local(directory, options)
+
+    def _open_directory(self, options: NodeOptions) -> DataDir:
+        locked, self._locked = self._locked, None
+        directory = open_data_dir(Path(options.data_dir).absolute(), locked)  # The program may call chdir later.
+        if locked is None:  # A lock from the caller is released last, so that the next owner finds the port free.
+            self._closers.append(directory.close)
+        return directory
+
+    def _listen_local(self, directory: DataDir, options: NodeOptions) -> None:
+        """Listen on the directory's Unix socket. Only a shared node cannot do without it."""
+        try:
+            if options.attachable:
+                self.event_loop.transport.listen_local(directory.path, as_file=options.shared)
+        except OSError as error:
+            if options.shared:
+                raise DirectoryError(
+                    f"cannot create the socket through which {directory.path} is shared: {error}; use a directory "
+                    "with a shorter path on a local disk"
+                ) from error
 
     def _load_identity(self, directory: DataDir, state_store: StateStore, options: NodeOptions) -> StoredIdentity:
         """Return the node's identity: the stored one, or a new one from bootstrapping or joining a cluster."""

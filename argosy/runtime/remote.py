@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from os import PathLike
+from pathlib import Path
 from typing import Any
 
 from argosy.api.sync import Database
@@ -27,6 +28,7 @@ from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime.seeds import SeedCheck
 from argosy.txn.client.client import SEED_NODE, Client
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import Unavailable
 
 CONNECT_TIMEOUT_SECONDS = 5.0  # timeout for the first reply
@@ -34,6 +36,10 @@ ADMIN_TIMEOUT_SECONDS = 10.0  # timeout for an admin request to the placement dr
 DIAL_FAILURES_MAX = 256
 # The transport's reason for a closed connection. It is the only symptom when just one side uses TLS.
 CLOSED_BY_PEER = "the other side closed it"
+INHERITED_MESSAGE = (
+    "this transaction, snapshot or scan belongs to the process from which this one was forked; start a new one after "
+    "the fork"
+)
 StrPath = str | PathLike[str]
 
 
@@ -49,17 +55,27 @@ class ClusterConnection:
     """
 
     def __init__(
-        self, addresses: str, tls_dir: StrPath | None, cert_name: str = "client", nearest: bool = False
+        self,
+        addresses: str | Path,
+        tls_dir: StrPath | None,
+        cert_name: str = "client",
+        nearest: bool = False,
+        timeout: float | None = None,
     ) -> None:
-        self._seeds = seeds = list(dict.fromkeys(parse_address_list(addresses)))
+        """Prepare a connection. `timeout` replaces the default limits of the first reply and of each operation.
+
+        A `Path` is the data directory of a gateway, for `argosy/runtime/shared/connection.py`.
+        """
+        seeds = [str(addresses)] if isinstance(addresses, Path) else list(dict.fromkeys(parse_address_list(addresses)))
+        self._seeds = seeds
         contexts = None if tls_dir is None else tls.TlsContexts(tls_dir, cert_name)
-        self.addresses = addresses
-        self.connect_timeout = CONNECT_TIMEOUT_SECONDS
+        self.addresses = str(addresses)
+        self.connect_timeout = timeout or CONNECT_TIMEOUT_SECONDS
         self.clock = Clock()
         self._resolver = DnsResolver()
-        self.client = Client(seeds, random.Random(os.urandom(16)).random)
+        self.client = Client(seeds, random.Random(os.urandom(16)).random, via_gateway=isinstance(addresses, Path))
         self.transport = Transport(self._hello, contexts, self._resolver, self._on_transport_event)
-        self.core = KvDatabase(self.client.router, nearest=nearest)
+        self.core = KvDatabase(self.client.router, timeout=timeout or OPERATION_TIMEOUT_SECONDS, nearest=nearest)
         self.dial_failures: dict[int, str] = {}  # failure reasons by connection id, until a node answers
         self._seed_check: SeedCheck | None = None
         self._needs_seed_check = len(seeds) > 1
@@ -96,10 +112,13 @@ class ClusterConnection:
             if self._needs_seed_check and node == SEED_NODE:
                 self._needs_seed_check, self._seed_check = False, SeedCheck(self._seeds, transport, now)
             elif self._seed_check is None or self._seed_check.decided:
-                transport.dial(node, address, now)
+                self._dial(node, address, now)
         for conn_id in effects.disconnects:
             transport.disconnect(conn_id)
         transport.flush(now)
+
+    def _dial(self, node: int, address: str, now: float) -> None:
+        self.transport.dial(node, address, now)
 
     @property
     def wake_at(self) -> float:
@@ -196,11 +215,15 @@ class ClusterConnection:
 
 
 @contextmanager
-def connect_blocking(addresses: str, tls_dir: StrPath | None = None, nearest: bool = False) -> Iterator[Database]:
+def connect_blocking(make_connection: Callable[[], ClusterConnection]) -> Iterator[Database]:
     """Connect to a cluster and yield its `Database`. Raises `AddressError` or `Unavailable` on failure."""
-    with open_connection(addresses, tls_dir, nearest=nearest) as (connection, driver):
-        driver.run(connection.admin_request(GetTimestamps(1), CONNECT_TIMEOUT_SECONDS))
+    connection = make_connection()
+    driver = BlockingDriver(connection, INHERITED_MESSAGE)
+    try:
+        driver.run(connection.admin_request(GetTimestamps(1), connection.connect_timeout))
         yield Database(connection.core, driver)
+    finally:
+        driver.close(connection.close)
 
 
 @contextmanager

@@ -4,10 +4,11 @@ A forked child shares its parent's sockets, files and locks, but has only the th
 such resources add themselves to `fork_registry`.
 """
 
+import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handler of logging takes that module's lock)
 import os
 import sys
 import threading
-from typing import Protocol
+from typing import Any, Protocol, cast
 from weakref import WeakSet
 
 from argosy.node.base.interrupts import CODEC_FUNCTIONS, find_frame
@@ -25,6 +26,13 @@ class ForkAware(Protocol):
 
 
 fork_registry: WeakSet[ForkAware] = WeakSet()
+# A fork waits for this lock. A background thread holds it while it has descriptors that are not registered yet.
+fork_lock = threading.RLock()
+
+
+def holds_fork_lock() -> bool:
+    """Return whether the calling thread holds `fork_lock`."""
+    return bool(cast(Any, fork_lock)._is_owned())
 
 
 def _wait_for_codec() -> None:
@@ -40,6 +48,7 @@ def _wait_for_codec() -> None:
 
 def _release_all() -> None:
     """Release all registered objects, and clear the registry so that a grandchild does not release them again."""
+    cast(Any, fork_lock)._at_fork_reinit()
     resources = list(fork_registry)
     fork_registry.clear()
     for each in resources:
@@ -47,3 +56,4 @@ def _release_all() -> None:
 
 
 os.register_at_fork(before=_wait_for_codec, after_in_child=_release_all)
+os.register_at_fork(before=fork_lock.acquire, after_in_parent=fork_lock.release)

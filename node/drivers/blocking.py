@@ -34,7 +34,10 @@ REENTRANT_CALL_MESSAGE = (
     "the database was called from a signal handler or finalizer during another of its calls; set a flag "
     "there, and use the database after the outer call returns"
 )
-FORKED_MESSAGE = "this process was forked from the one that opened the database; open or connect after the fork"
+FORKED_MESSAGE = (
+    "this process was forked from the one that opened the database; open it with shared=True to use it in several "
+    "processes, or open it after the fork"
+)
 T = TypeVar("T")
 COMBINER_WAIT_SECONDS_MAX = 1.0  # The limit of one wait of the combiner.
 
@@ -145,8 +148,9 @@ class BlockingDriver:
     4. While calls keep coming, sockets and timers are polled every POLL_SECONDS, even if no coroutine needs that.
     """
 
-    def __init__(self, loop: Drivable) -> None:
+    def __init__(self, loop: Drivable, forked_message: str = FORKED_MESSAGE) -> None:
         self.loop = loop
+        self._forked_message = forked_message
         self._lock = threading.Lock()
         self._incoming: deque[_Call] = deque()
         self._waiting: list[_Call] = []
@@ -261,7 +265,9 @@ class BlockingDriver:
     def release_after_fork(self) -> None:
         """Fail all calls in a forked child. The lock is replaced, because its holder does not exist there."""
         self._lock = threading.Lock()
-        self.loop.stop_reason = FORKED_MESSAGE
+        self._incoming.clear()
+        self._waiting.clear()
+        self.loop.stop_reason = self._forked_message
 
     # -- combining ---------------------------------------------------------------------------------------------------
 

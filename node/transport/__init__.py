@@ -1,4 +1,4 @@
-"""Framed TCP connections between nodes and clients, with optional mutual TLS.
+"""Framed connections between nodes and clients, over TCP with optional mutual TLS or over a Unix socket.
 
 transport.py          all connections of a process: listening, dialing, handshakes, sending and receiving
 connection.py         the buffers and TLS state of one connection
@@ -6,6 +6,7 @@ frame.py              the frame format and its decoder
 handshake.py          validation of handshakes, and the choice between duplicate connections
 heartbeat.py          detection of failed connections
 sockets.py            sockets, their options and the selector
+local_socket.py       the Unix socket of a data directory, for clients on the same machine
 address.py            parsing of `host:port` addresses
 resolver.py           DNS lookups in a background thread
 descriptor_limits.py  the budget of file descriptors for clients

@@ -31,6 +31,7 @@ class Connection:
         "established",
         "established_at",
         "hello",
+        "is_local_client",
         "last_sent_at",
         "node",
         "outbound",
@@ -54,6 +55,7 @@ class Connection:
         self.established_at = 0.0
         self.hello: Hello | None = None
         self.tls: TlsPipe | None = None
+        self.is_local_client = False  # The peer came through the Unix socket of the data directory.
         kinds = frozenset((FrameKind.WELCOME, FrameKind.REFUSED) if outbound else (FrameKind.HELLO,))
         self.decoder = FrameDecoder(kinds, HELLO_BYTES_MAX, single_frame=True)
         self.outbox: list[bytes] = []
@@ -78,8 +80,8 @@ class Connection:
         return self.outbox_bytes + len(cast(bytes, backlog.obj) if isinstance(backlog, memoryview) else backlog)
 
     def peer_may_be_node(self) -> bool:
-        """Return whether the peer may act as a node, which with TLS requires a node certificate."""
-        return self.tls is None or self.tls.peer_is_node()
+        """Return whether the peer may act as a node, which requires TCP, and with TLS a node certificate."""
+        return not self.is_local_client and (self.tls is None or self.tls.peer_is_node())
 
     def decode_frames(self, received: bytes | memoryview) -> list[tuple[int, Any]]:
         """Return the frames that these bytes complete.

@@ -162,6 +162,7 @@ class Poller:
 
         As long as any process holds a socket, its connection stays open and its port stays taken.
         """
+        self._woken = True  # This disables `wake`, since the parent reads the pipe.
         self.unregister = self._selector.get_key
         for key in list(self._selector.get_map().values()):
             if isinstance(key.fileobj, Socket):
@@ -191,22 +192,34 @@ class Listener:
     due. Otherwise it is inf.
     """
 
-    def __init__(self, address: str, allow_remote: bool, poller: Poller, on_ready: Callable[[], None]) -> None:
-        """Listen at `address`, which must be loopback unless `allow_remote` is set. Raises `AddressError`."""
-        self._socket = _open_listening_socket(address, allow_remote)
+    def __init__(self, sock: Socket, poller: Poller, on_ready: Callable[[], None]) -> None:
+        self._socket = sock
         self._poller = poller
         self._on_ready = on_ready
         self.paused_until = float("inf")
         poller.register(self._socket, READ, on_ready)
-        self.address = format_address(*self._socket.getsockname()[:2])
+
+    @property
+    def address(self) -> str:
+        """The `host:port` of a TCP listener."""
+        return format_address(*self._socket.getsockname()[:2])
+
+    def prepare(self, sock: Socket) -> bool:
+        """Configure an accepted socket, and return whether to keep it."""
+        tune_loopback(sock)
+        configure_socket(sock)
+        return True
 
     def accept(self, now: float, log: Callable[..., None], limit: int) -> list[Socket]:
         """Accept up to `limit` pending connections."""
         accepted: list[Socket] = []
         try:
             for _ in range(min(limit, ACCEPTS_PER_POLL_MAX)):
-                accepted.append(self._socket.accept()[0])
-                tune_loopback(accepted[-1])
+                sock = self._socket.accept()[0]
+                if self.prepare(sock):
+                    accepted.append(sock)
+                else:
+                    sock.close()
         except BlockingIOError:
             pass
         except OSError as error:
@@ -227,8 +240,11 @@ class Listener:
         self._socket.close()
 
 
-def _open_listening_socket(address: str, allow_remote: bool) -> Socket:
-    """Return a socket that listens at `address`, which must be loopback unless `allow_remote` is set."""
+def open_listening_socket(address: str, allow_remote: bool) -> Socket:
+    """Return a socket that listens at `address`, which must be loopback unless `allow_remote` is set.
+
+    Raises `AddressError`.
+    """
     endpoints = resolve_address(address)
     if isinstance(endpoints, str):
         raise AddressError(endpoints)

@@ -14,6 +14,7 @@ decides when to dial again.
 from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, Final
 
 from argosy.node.base.config import HANDSHAKE_TIMEOUT_SECONDS, SEND_STALL_SECONDS
@@ -44,15 +45,16 @@ from argosy.node.transport.handshake import (
     prefer_new_connection,
 )
 from argosy.node.transport.heartbeat import reason_to_close
+from argosy.node.transport.local_socket import LocalListener, connect_local
 from argosy.node.transport.sockets import (
     READ,
     WRITE,
     Endpoint,
     Listener,
     Poller,
-    configure_socket,
     connect_error,
     is_unacknowledged,
+    open_listening_socket,
     resolve_address,
     resolve_blocking,
     start_connect,
@@ -109,6 +111,8 @@ class Transport:
         self._buffer = bytearray(RECEIVED_BYTES_MAX)
         self._view = memoryview(self._buffer)
         self._listener: Listener | None = None
+        self._local_listener: Listener | None = None
+        self._listeners: list[Listener] = []  # Those of the two that exist.
         self._now = 0.0
         self.large_frame_at = float("-inf")  # The last time at which a large frame was being sent or received.
         self.last_error = ""
@@ -125,7 +129,10 @@ class Transport:
         """The time at which `poll` is due even if no socket is ready: 0 for at once, or inf for never."""
         if self._events or self._resolved:
             return 0.0
-        earliest = float("inf") if self._listener is None else self._listener.paused_until
+        earliest = float("inf")
+        for listener in self._listeners:
+            if listener.paused_until < earliest:
+                earliest = listener.paused_until
         for conn in self._handshaking.values():
             earliest = min(earliest, conn.deadline)
         return earliest
@@ -150,8 +157,9 @@ class Transport:
             self._on_resolved(*self._resolved.popleft())
         if self._handshaking:
             self._expire_handshakes(now)
-        if self._listener is not None and now >= self._listener.paused_until:
-            self._listener.resume()
+        for listener in self._listeners:
+            if now >= listener.paused_until:
+                listener.resume()
         events, self._events = self._events, []
         return events
 
@@ -169,9 +177,9 @@ class Transport:
         """Close all connections and stop listening, so that peers learn at once that no reply will come."""
         for conn in list(self._connections.values()):
             self._remove(conn)
-        if self._listener is not None:
-            self._listener.close()
-            self._listener = None
+        self._listener = self._local_listener = None
+        while self._listeners:
+            self._listeners.pop().close()
 
     def close(self) -> None:
         """Close everything and discard pending events."""
@@ -187,22 +195,35 @@ class Transport:
         An address that other machines can reach requires TLS or `insecure`.
         """
         assert self._listener is None, "already listening"
-        self._listener = Listener(address, self.tls is not None or insecure, self._poller, self._accept)
+        sock = open_listening_socket(address, self.tls is not None or insecure)
+        self._listener = Listener(sock, self._poller, lambda: self._accept(self._listener))
+        self._listeners.append(self._listener)
         return self._listener.address
 
-    def _accept(self) -> None:
-        assert self._listener is not None, "not listening"
+    def listen_local(self, directory: Path, as_file: bool) -> None:
+        """Listen on the Unix socket of a locked data directory (node/transport/local_socket.py). Raises `OSError`.
+
+        Its peers use no TLS, and have only the rights of a client.
+        """
+        assert self._local_listener is None, "already listening"
+        self._local_listener = LocalListener(
+            directory, as_file, self._poller, lambda: self._accept(self._local_listener)
+        )
+        self._listeners.append(self._local_listener)
+
+    def _accept(self, listener: Listener | None) -> None:
+        assert listener is not None, "not listening"
         limit = descriptor_budget().handshakes_max(len(self._clients))
         incoming = deque([conn for conn in self._handshaking.values() if not conn.outbound])
         # Accepting only a part of the limit at once gives each new connection some polls in which to send its Hello.
-        for sock in self._listener.accept(self._now, self._log, max(1, limit // 4)):
+        for sock in listener.accept(self._now, self._log, max(1, limit // 4)):
             if len(incoming) >= limit:
                 self._drop(incoming.popleft(), f"{limit} handshakes are in progress, so the oldest was closed")
             conn = self._new_connection(0, outbound=False)
             incoming.append(conn)
             conn.socket = sock
-            configure_socket(sock)
-            if self.tls is not None:
+            conn.is_local_client = listener is self._local_listener
+            if self.tls is not None and not conn.is_local_client:
                 conn.tls = TlsPipe(self.tls.server_context, server_side=True)
             self._poller.register(sock, READ, conn)
 
@@ -228,6 +249,18 @@ class Transport:
         else:
             self._resolve(address, resolved)
         return conn.conn_id
+
+    def dial_local(self, node: int, directory: Path, now: float) -> None:
+        """Connect to the node of a data directory through its Unix socket. The events are those of `dial`."""
+        assert self.tls is None, "the socket of a data directory has no TLS"
+        self._now = now
+        conn = self._new_connection(node, outbound=True)
+        try:
+            conn.socket = connect_local(directory)
+        except OSError as error:
+            self._drop(conn, error.strerror or str(error))
+            return
+        self._poller.register(conn.socket, WRITE, conn)
 
     def _abandon_dials(self, node: int, keep: int) -> None:
         """Close the dials to a node that still wait for TCP's handshake, except for the `keep` oldest.

@@ -41,7 +41,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "matplotlib": ("bench/suite/plots.py", "bench/suite/sections.py"),
     "pytest": ("argosy/plugin.py",),
     # sockets
-    "socket": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
+    "socket": ("node/transport/transport.py", "node/transport/sockets.py", "node/transport/local_socket.py", "bench/*"),
     "select": ("node/storage/state/writer_client.py", "bench/harness/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
     "ssl": ("node/transport/tls.py",),
@@ -53,6 +53,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/transport/resolver.py",
         "node/drivers/*",
         "argosy/runtime/remote.py",
+        "argosy/runtime/handles/*",
+        "argosy/runtime/shared/standby.py",
         "argosy/dbapi/connection.py",
         SHELL,
         "bench/*",

@@ -179,13 +179,60 @@ class DataDir:
         self.close()
 
 
-def open_data_dir(path: str | Path) -> DataDir:
-    """Create or open a data directory, lock it, and increment the incarnation if it has an identity.
+@mypyc_attr(weakrefs=True)
+class DirectoryWaiter:
+    """The open lock file of a data directory that another process may be using.
 
-    Raises `DirectoryError` if the directory is in use, holds other files and no node, has an unsupported format or a
-    corrupt identity, or is new and on a full disk.
+    The constructor creates the directory if it is missing, and raises `DirectoryError` if it holds other files and no
+    node.
     """
-    root = Path(path)
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._lock_fd = _open_lock_file(path)
+        fork_registry.add(self)
+
+    def try_lock(self) -> DataDir | None:
+        """Return the locked directory for `open_data_dir`, or None if it is in use.
+
+        Raises `DirectoryError` if the directory has been removed or replaced, since it is then another database.
+        """
+        try:
+            lock_fd = os.open(self._path / "lock", os.O_RDWR | os.O_CLOEXEC)
+        except OSError as error:
+            raise DirectoryError(f"{self._path} is no longer a data directory: {error}") from error
+        directory = DataDir(self._path, lock_fd)
+        try:
+            if not os.path.sameopenfile(lock_fd, self._lock_fd):
+                raise DirectoryError(f"{self._path} was replaced while it was open; close it and open it again")
+            _acquire_lock(self._path, lock_fd)
+        except DirectoryInUse:
+            directory.close()
+            return None
+        except BaseException:
+            directory.close()
+            raise
+        return directory
+
+    def close(self) -> None:
+        """Close the lock file. This does not release a lock from `try_lock`."""
+        if self._lock_fd >= 0:
+            os.close(self._lock_fd)
+            self._lock_fd = -1
+        fork_registry.discard(self)
+
+    def release_after_fork(self) -> None:
+        """Close the lock file in a forked child."""
+        self.close()
+
+
+def has_peers(path: Path) -> bool:
+    """Return whether the directory belongs to a multi-node cluster, without locking it. Raises `DirectoryError`."""
+    identity = _read_identity(path)[1]
+    return identity is not None and any(node != identity.node for node, _ in identity.routes)
+
+
+def _open_lock_file(root: Path) -> int:
     try:
         str(root).encode()  # LMDB accepts only paths that can be encoded as UTF-8.
         make_directory(root)
@@ -196,12 +243,23 @@ def open_data_dir(path: str | Path) -> DataDir:
                 f"{root} is not an Argosy data directory: it contains {min(unrelated)!r}; use an empty directory"
             )
         os.chmod(root, 0o700)
-        lock_fd = os.open(root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        return os.open(root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except (OSError, ValueError) as error:
         raise DirectoryError(f"{root} cannot be opened as a data directory: {error}") from error
-    directory = DataDir(root, lock_fd)
+
+
+def open_data_dir(path: str | Path, locked: DataDir | None = None) -> DataDir:
+    """Create or open a data directory, lock it, and increment the incarnation if it has an identity.
+
+    `locked` is the result of `DirectoryWaiter.try_lock`, if the caller already has the lock. Raises `DirectoryError` if
+    the directory is in use, holds other files and no node, has an unsupported format or a corrupt identity, or is new
+    and on a full disk.
+    """
+    root = Path(path)
+    directory = locked or DataDir(root, _open_lock_file(root))
     try:
-        _acquire_lock(root, lock_fd)
+        if locked is None:
+            _acquire_lock(root, directory._lock_fd)
         if directory.pending_recovery() is not None:
             raise DirectoryError(
                 f"the recovery of {root} was interrupted: run `argosy recover apply --data {root}` again "
@@ -249,9 +307,9 @@ def _acquire_lock(path: Path, lock_fd: int) -> None:
         owner = os.pread(lock_fd, 20, 0).decode("ascii", "replace").strip()
         is_this_process = owner == str(os.getpid())
         hint = (
-            "that is this process; share the open database between threads instead of opening it again"
+            "that is this process; share the open database between threads, or open it with shared=True"
             if is_this_process
-            else "only one process can open a data directory at a time"
+            else "stop that process, or use argosy.open(..., shared=True) to share the directory with it"
         )
         raise DirectoryInUse(f"{path} is in use by process {owner or 'unknown'}: {hint}") from error
     _write_pid(lock_fd)

@@ -7,6 +7,7 @@
 - `scale`: the cost of a request by cluster size.
 - `events`: latency during a split, a replica move, a crash and a join.
 - `failover`: the write outage after a leader is killed.
+- `takeover`: the write outage after the owner of a shared directory is killed.
 - `idle`: the CPU and memory cost of idle ranges.
 - `embedded`: an embedded database compared with SQLite and LMDB.
 - `sql`: embedded SQL compared with SQLite.

@@ -7,6 +7,7 @@ from contextlib import suppress
 import pytest
 
 import argosy
+import argosy.testing
 from argosy.node.base.coroutine import Sleep
 
 
@@ -103,10 +104,10 @@ def test_get_returns_the_default_for_a_missing_key(db):
         assert (tx.get("n", 0), tx.get("m", "none")) == (b"7", "none")
 
 
-def test_iteration_and_use_before_entering_raise_clear_errors(db, tmp_path):
+def test_iteration_and_use_before_entering_raise_clear_errors(db):
     with pytest.raises(TypeError, match="not iterable"):
         list(db)
-    context = argosy.open(tmp_path / "data")
+    context = argosy.testing.cluster()
     with pytest.raises(AttributeError, match=r"cannot access 'put' because the database is not open yet"):
         context.put("a", b"1")
     with pytest.raises(TypeError, match=r"cannot access keys because the database is not open yet"):

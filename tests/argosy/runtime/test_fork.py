@@ -3,16 +3,22 @@
 import os
 import signal
 import sys
+import threading
+import traceback
 import warnings
+from contextlib import suppress
+
+import pytest
 
 import argosy
+from argosy.node.base.errors import DirectoryInUse
 from argosy.node.storage.state.store import StateStore
 
 ALARM_SECONDS = 30  # A child process exits after this time at the latest.
 
 
-def fork_child(action):
-    """Fork a process that runs `action` and exits. Returns its pid."""
+def fork_child(action, status=1):
+    """Fork a process that runs `action` and exits, with `status` if that returns. Returns its pid."""
     with warnings.catch_warnings():
         # Python warns of forking with threads, which is what these tests do on purpose.
         warnings.simplefilter("ignore", DeprecationWarning)
@@ -21,9 +27,16 @@ def fork_child(action):
         signal.alarm(ALARM_SECONDS)
         try:
             action()
+            os._exit(status)
+        except BaseException:
+            traceback.print_exc()
         finally:
             os._exit(1)
     return child
+
+
+def exit_code(child):
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
 def kill_if_running(child):
@@ -83,3 +96,54 @@ def test_grandchild_does_not_release_resources_a_second_time(tmp_path):
     with argosy.open(tmp_path):
         child = fork_child(fork_grandchild)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared):
+    def use_in_child():
+        for inherited in (lambda: tx["other"], lambda: list(rows)):
+            with pytest.raises(argosy.NodeError, match="belongs to the process from which this one was forked"):
+                inherited()
+        assert db.runner is not runner and db.router is not router
+        db["child"] = repr(db.router.rng())
+        assert exit_code(fork_child(lambda: db.put("grandchild", "1"), status=0)) == 0
+        db.close()
+
+    with argosy.open(tmp_path, shared=shared, listen="127.0.0.1:0") as node:
+        db = node if shared else argosy.connect(node.runner.loop.transport._listener.address)
+        db.batch((b"%04d" % number, bytes(1000)) for number in range(3000))
+        runner, router, rows = db.runner, db.router, db.scan()
+        with db.transaction() as tx:
+            tx["parent"] = tx.get("missing", "1")
+            next(rows)
+            assert exit_code(fork_child(use_in_child, status=0)) == 0
+            draws = {repr(router.rng()).encode() for _ in range(100)}
+        assert db["child"] not in draws and db.get_many(["parent", "grandchild"]) == [b"1", b"1"]
+        assert len(list(rows)) == 2999 and db.runner is runner
+        db.close()
+
+
+def test_child_forked_from_a_busy_owner_takes_over(tmp_path):
+    def write():
+        while not stop.is_set():
+            db.batch((b"%04d" % number, bytes(100)) for number in range(100))
+            assert len(list(db.scan())) == 100
+
+    def take_over():
+        os.close(write_end)
+        os.read(read_end, 1)
+        while True:
+            with suppress(DirectoryInUse), argosy.open(tmp_path):
+                return
+            threading.Event().wait(0.05)
+
+    (read_end, write_end), stop = os.pipe(), threading.Event()
+    with argosy.open(tmp_path, shared=True) as db:
+        writer = threading.Thread(target=write)
+        writer.start()
+        children = [fork_child(take_over, status=0) for _ in range(5)]
+        stop.set()
+        writer.join()
+    os.close(write_end)
+    assert [exit_code(child) for child in children] == [0] * 5
+    os.close(read_end)

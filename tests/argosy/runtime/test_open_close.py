@@ -36,7 +36,9 @@ def test_address_of_the_wrong_type_is_rejected(tmp_path, invalid):
     for options in ({"listen": invalid}, {"listen": "127.0.0.1:0", "advertise": invalid}, {"join": invalid}):
         with pytest.raises(AddressError, match="is not a valid address"), argosy.open(tmp_path / "data", **options):
             pass
-    with pytest.raises(AddressError, match="is not a valid address"), argosy.connect(invalid):
+    with pytest.raises(AddressError, match="is not a valid address"), argosy.connect([invalid]):
+        pass
+    with pytest.raises(AddressError, match="is not a valid address"), argosy.connect(b"a:1"):
         pass
 
 

@@ -135,9 +135,8 @@ def test_abandoned_scan_does_not_block_later_reads(node):
         assert db["0001"] == b"x" * 1000
 
 
-@pytest.mark.parametrize("embedded", [False, True])
-def test_forked_child_is_rejected_without_affecting_its_parent(node, tmp_path, embedded):
-    context = argosy.open(tmp_path / "other") if embedded else argosy.connect(address_of(node))
+def test_forked_child_of_an_embedded_node_is_rejected_without_affecting_its_parent(tmp_path):
+    context = argosy.open(tmp_path / "other")
     with warnings.catch_warnings():
         # Python warns of forking with threads, which is what this test does on purpose.
         warnings.simplefilter("ignore", DeprecationWarning)
@@ -149,7 +148,7 @@ def test_forked_child_is_rejected_without_affecting_its_parent(node, tmp_path, e
                     db.get("a")
                 except NodeError as error:
                     context.__exit__(None, None, None)
-                    os._exit(7 if "after the fork" in str(error) else 1)
+                    os._exit(7 if "shared=True" in str(error) and "after the fork" in str(error) else 1)
                 os._exit(0)
             assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
             assert db["a"] == b"1"

@@ -372,3 +372,18 @@ def test_unanswered_timestamp_batches_are_evicted():
         harness.step(after=6.0)
     assert len(harness.client._timestamp_batches) == TIMESTAMP_BATCHES_MAX
     assert harness.outcomes == [None] * (2 * TIMESTAMP_BATCHES_MAX + 100)
+
+
+def test_client_with_a_gateway_proxies_through_it_and_dials_nothing_else():
+    harness = ClientHarness()
+    harness.client = Client(["gateway"], lambda: 0.5, via_gateway=True)
+    harness.connect(1, 11)
+    harness.send(1, 2)
+    effects = harness.step()
+    ((conn_id, _, rows),) = effects.sends
+    assert (conn_id, effects.dials) == (11, [])
+    assert [decode(row[3]) for row in rows] == [READ, ProxyRequest(2, 4, 2, encode(READ))]
+    harness.step(Disconnected(11, 1))
+    assert harness.outcomes == [(None, None)], "both requests are ambiguous at once"
+    harness.send(1, 2)
+    assert harness.step().dials == [(0, "gateway")]

@@ -17,6 +17,7 @@ from argosy.api.sync import Database
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import AddressError, NodeError
+from argosy.node.base.fork import fork_registry
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.protocol.events import Connected, Disconnected, Hello, PeerRole
@@ -37,8 +38,8 @@ DIAL_FAILURES_MAX = 256
 # The transport's reason for a closed connection. It is the only symptom when just one side uses TLS.
 CLOSED_BY_PEER = "the other side closed it"
 INHERITED_MESSAGE = (
-    "this transaction, snapshot or scan belongs to the process from which this one was forked; start a new one after "
-    "the fork"
+    "this transaction, snapshot, scan or connection belongs to the process from which this one was forked; start a "
+    "new one after the fork"
 )
 StrPath = str | PathLike[str]
 
@@ -83,6 +84,7 @@ class ClusterConnection:
         self._ever_connected = False
         self.stop_reason: str | None = None
         self.write_inline = False
+        fork_registry.add(self)
 
     def _hello(self) -> Hello:
         """Name no cluster while seeds are being checked, so that a node of another cluster still answers."""
@@ -212,6 +214,20 @@ class ClusterConnection:
         self.stop_reason = self.stop_reason or CLOSED_MESSAGE
         self.transport.close()
         self._resolver.close()
+
+    def release_after_fork(self) -> None:
+        """Make the connection and its router unusable in a forked child.
+
+        A `Database` reconnects in the child, and could then run an inherited transaction on its new connection. That
+        would commit the parent's writes a second time, under an id that the parent also uses. Every commit and every
+        read of a transaction first asks its router for the time, and fails there.
+        """
+        self.stop_reason = INHERITED_MESSAGE
+        self.client.router.now = self.client.router.rng = _raise_inherited
+
+
+def _raise_inherited() -> float:
+    raise NodeError(INHERITED_MESSAGE)
 
 
 @contextmanager

@@ -101,7 +101,7 @@ def test_grandchild_does_not_release_resources_a_second_time(tmp_path):
 @pytest.mark.parametrize("shared", [False, True])
 def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared):
     def use_in_child():
-        for inherited in (lambda: tx["other"], lambda: list(rows)):
+        for inherited in (lambda: tx["other"], lambda: list(rows), lambda: block.__exit__(None, None, None)):
             with pytest.raises(argosy.NodeError, match="belongs to the process from which this one was forked"):
                 inherited()
         assert db.runner is not runner and db.router is not router
@@ -113,7 +113,7 @@ def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared)
         db = node if shared else argosy.connect(node.runner.loop.transport._listener.address)
         db.batch((b"%04d" % number, bytes(1000)) for number in range(3000))
         runner, router, rows = db.runner, db.router, db.scan()
-        with db.transaction() as tx:
+        with (block := db.transaction()) as tx:
             tx["parent"] = tx.get("missing", "1")
             next(rows)
             assert exit_code(fork_child(use_in_child, status=0)) == 0

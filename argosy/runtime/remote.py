@@ -26,6 +26,7 @@ from argosy.node.transport.address import parse_address_list
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.placement.protocol.messages import GetTimestamps
+from argosy.ranges.routing.range_cache import RangeCache
 from argosy.runtime.seeds import SeedCheck
 from argosy.txn.client.client import SEED_NODE, Client
 from argosy.txn.client.database import KvDatabase
@@ -219,11 +220,12 @@ class ClusterConnection:
         """Make the connection and its router unusable in a forked child.
 
         A `Database` reconnects in the child, and could then run an inherited transaction on its new connection. That
-        would commit the parent's writes a second time, under an id that the parent also uses. Every commit and every
-        read of a transaction first asks its router for the time, and fails there.
+        would commit the parent's writes a second time, under an id that the parent also uses. Without cached routes,
+        every commit and every read first asks its router for the time, and fails there.
         """
         self.stop_reason = INHERITED_MESSAGE
-        self.client.router.now = self.client.router.rng = _raise_inherited
+        router = self.client.router
+        router.range_cache, router.now, router.rng = RangeCache(), _raise_inherited, _raise_inherited
 
 
 def _raise_inherited() -> float:

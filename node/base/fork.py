@@ -25,7 +25,16 @@ class ForkAware(Protocol):
         ...
 
 
+class Pausable(Protocol):
+    """An object with background threads that a fork must not catch in the middle of their work."""
+
+    def pause_for_fork(self) -> None:
+        """Wait until the threads are idle. They must stay idle until the caller releases `fork_lock`."""
+        ...
+
+
 fork_registry: WeakSet[ForkAware] = WeakSet()
+pause_registry: WeakSet[Pausable] = WeakSet()  # Change it only under `fork_lock`.
 # A fork waits for this lock. A background thread holds it while it has descriptors that are not registered yet.
 fork_lock = threading.RLock()
 
@@ -46,14 +55,21 @@ def _wait_for_codec() -> None:
         threading.Event().wait(POLL_SECONDS)
 
 
+def _prepare() -> None:
+    fork_lock.acquire()
+    for each in list(pause_registry):
+        each.pause_for_fork()
+    _wait_for_codec()
+
+
 def _release_all() -> None:
     """Release all registered objects, and clear the registry so that a grandchild does not release them again."""
     cast(Any, fork_lock)._at_fork_reinit()
     resources = list(fork_registry)
     fork_registry.clear()
+    pause_registry.clear()
     for each in resources:
         each.release_after_fork()
 
 
-os.register_at_fork(before=_wait_for_codec, after_in_child=_release_all)
-os.register_at_fork(before=fork_lock.acquire, after_in_parent=fork_lock.release)
+os.register_at_fork(before=_prepare, after_in_parent=fork_lock.release, after_in_child=_release_all)

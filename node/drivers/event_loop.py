@@ -85,6 +85,8 @@ class EventLoop:
         self._events: deque[Any] = deque()
         self._watched: tuple[int, ...] = ()
         self._rewatch_at = 0.0
+        # The sequences of the last record that was submitted to the log store's thread, and of the last that it synced.
+        self._submitted = self._synced = 0
 
     def attach(self, store: LocalStorePort, log_store: InlineLogStore, state_store: PollableStateStore) -> None:
         """Set the components to drive. Call this before the first iteration."""
@@ -92,8 +94,15 @@ class EventLoop:
 
     def notify(self, event: Any) -> None:
         """Queue an event from another thread, such as the log store's, and wake the loop."""
+        if type(event) is LogSynced:
+            self._synced = event.sequence
         self._events.append(event)
         self.transport.wake()
+
+    @property
+    def is_writing_log(self) -> bool:
+        """Whether the log store's thread has a record to write. This is valid only if `write_inline` is never set."""
+        return self._synced < self._submitted
 
     def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
         """Run a local caller's coroutine until it has to wait, and return whether it left work for the loop.
@@ -201,6 +210,7 @@ class EventLoop:
             if self.write_inline:
                 self._has_staged = log_store.stage(effects.record)
             else:
+                self._submitted = effects.record.sequence
                 log_store.submit(effects.record)
                 self._has_staged = False
         queue.extend(state_store.pump())

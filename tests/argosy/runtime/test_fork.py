@@ -113,9 +113,9 @@ def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared)
         db = node if shared else argosy.connect(node.runner.loop.transport._listener.address)
         db.batch((b"%04d" % number, bytes(1000)) for number in range(3000))
         runner, router, rows = db.runner, db.router, db.scan()
+        next(rows)
         with (block := db.transaction()) as tx:
             tx["parent"] = tx.get("missing", "1")
-            next(rows)
             assert exit_code(fork_child(use_in_child, status=0)) == 0
             draws = {repr(router.rng()).encode() for _ in range(100)}
         assert db["child"] not in draws and db.get_many(["parent", "grandchild"]) == [b"1", b"1"]

@@ -1,7 +1,7 @@
 """Startup and shutdown of a node in this process, for both `argosy.open` and `argosy start`.
 
-Startup proceeds in this order: bind the port, lock the data directory, open the state store, establish the node's
-identity (bootstrap, join or restart), open the Raft log store, and build the store.
+Startup proceeds in this order: bind the port, lock the data directory, bind its Unix socket, open the state store,
+establish the node's identity (bootstrap, join or restart), open the Raft log store, and build the store.
 """
 
 import os
@@ -130,6 +130,7 @@ class LocalNode:
         listening = EMBEDDED_ADDRESS if options.listen is None else transport.listen(options.listen, options.insecure)
         self.address = format_address(*parse_address(options.advertise)) if options.advertise else listening
         directory = self._open_directory(options)
+        self._listen_local(directory, options)
         state_store = self._state_store = open_state_store(
             directory.state_path, self.event_loop.notify, affected_groups, inspect_first
         )
@@ -166,7 +167,6 @@ class LocalNode:
         self._closers.append(lambda: self._record_superseding_address(directory))
         self.event_loop.attach(self.store, log_store, state_store)
         self._closers.append(transport.disconnect_all)  # This runs first, because the flush can be slow.
-        self._listen_local(directory, options)
 
     def _open_directory(self, options: NodeOptions) -> DataDir:
         locked, self._locked = self._locked, None
@@ -176,7 +176,11 @@ class LocalNode:
         return directory
 
     def _listen_local(self, directory: DataDir, options: NodeOptions) -> None:
-        """Listen on the directory's Unix socket. Only a shared node cannot do without it."""
+        """Listen on the directory's Unix socket. Only a shared node cannot do without it.
+
+        This comes early, so that waiting clients queue up in the kernel and are served as soon as the node runs.
+        """
+        self._closers.append(self.event_loop.transport.disconnect_all)  # The socket must go before the lock.
         try:
             if options.attachable:
                 self.event_loop.transport.listen_local(directory.path, as_file=options.shared)

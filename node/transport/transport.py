@@ -168,6 +168,11 @@ class Transport:
         conn = self._connections.get(conn_id)
         return None if conn is None or conn.tls is None else conn.tls.peer_certificate()
 
+    @property
+    def has_clients(self) -> bool:
+        """Whether a client is connected, or a handshake is in progress."""
+        return bool(self._clients or self._handshaking)
+
     def watched_ready(self) -> bool:
         """Return whether a poll since the last call found a descriptor from `watch` ready."""
         ready, self._poller.watched_ready = self._poller.watched_ready, False

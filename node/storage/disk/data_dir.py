@@ -30,7 +30,7 @@ _RECOVERED_PREFIX = "recovered-"  # The prefix of the JSON files that keep the l
 # Either of these files marks a data directory. Unrelated files beside them must not prevent a start.
 _NODE_MARKER_FILES = frozenset({"identity", "journal.id"})
 # The files that a new data directory may contain. It has `lost+found` if it is the root of a file system.
-_FRESH_DIR_FILES = frozenset({"lock", "identity.new", "state", "state.id", "state.id.new", "lost+found"})
+_FRESH_DIR_FILES = frozenset({"lock", "node.sock", "identity.new", "state", "state.id", "state.id.new", "lost+found"})
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,12 +6,11 @@ import sys
 import threading
 import traceback
 import warnings
-from contextlib import suppress
 
+import lmdb
 import pytest
 
 import argosy
-from argosy.node.base.errors import DirectoryInUse
 from argosy.node.storage.state.store import StateStore
 
 ALARM_SECONDS = 30  # A child process exits after this time at the latest.
@@ -123,27 +122,22 @@ def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared)
         db.close()
 
 
-def test_child_forked_from_a_busy_owner_takes_over(tmp_path):
+def test_child_forked_from_a_busy_owner_can_open_the_stores_again(tmp_path):
     def write():
         while not stop.is_set():
-            db.batch((b"%04d" % number, bytes(100)) for number in range(100))
-            assert len(list(db.scan())) == 100
+            db.batch((b"%04d" % number, bytes(3000)) for number in range(300))
+            assert len(list(db.scan())) == 300
 
-    def take_over():
-        os.close(write_end)
-        os.read(read_end, 1)
-        while True:
-            with suppress(DirectoryInUse), argosy.open(tmp_path):
-                return
-            threading.Event().wait(0.05)
+    def open_stores():
+        """Raise `lmdb.Error` if an inherited environment is still open, which would prevent a takeover."""
+        for name in ("state", "journal"):
+            lmdb.open(str(tmp_path / name), readonly=True, lock=False)
 
-    (read_end, write_end), stop = os.pipe(), threading.Event()
-    with argosy.open(tmp_path, shared=True) as db:
+    stop = threading.Event()
+    with argosy.open(tmp_path, shared=True, timeout=60) as db:
         writer = threading.Thread(target=write)
         writer.start()
-        children = [fork_child(take_over, status=0) for _ in range(5)]
+        statuses = {exit_code(fork_child(open_stores, status=0)) for _ in range(20)}
         stop.set()
         writer.join()
-    os.close(write_end)
-    assert [exit_code(child) for child in children] == [0] * 5
-    os.close(read_end)
+    assert statuses == {0}

@@ -124,13 +124,7 @@ def open(
     """
     from argosy.runtime.local_node import NodeOptions
 
-    if path == MEMORY_PATH:
-        _check_private(shared=shared, listen=listen is not None, join=join is not None)
-    elif path == "" or is_address(path):
-        raise DirectoryError(
-            f"{path!r} is not a directory path; use argosy.connect(...) for a network address, or start the "
-            "path with './'"
-        )
+    _check_path(path, shared=shared, listen=listen is not None, join=join is not None)
     if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
         raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
     retention, nearest, timeout = retention_for(retention_seconds), is_nearest(reads), check_timeout(timeout)
@@ -203,9 +197,15 @@ def _client_handle(make_connection: "Callable[[], ClusterConnection]") -> Databa
     return make_handle(lambda: connect_blocking(make_connection), open_async, reconnects=True)
 
 
-def _check_private(**given: bool) -> None:
-    for name, is_given in given.items():
-        if is_given:
+def _check_path(path: str | PathLike[str], **public_options: bool) -> None:
+    """Reject a path that names no directory, and the options that would expose a ":memory:" database."""
+    if path == "" or is_address(path):
+        raise DirectoryError(
+            f"{path!r} is not a directory path; use argosy.connect(...) for a network address, or start the "
+            "path with './'"
+        )
+    for name, is_given in public_options.items():
+        if is_given and path == MEMORY_PATH:
             raise ValueError(f'a ":memory:" database is private and cannot be used with {name}; pass a directory')
 
 

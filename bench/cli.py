@@ -373,6 +373,16 @@ def failover(trials: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(trials, progress))
 
 
+@main.command(short_help="Measure the write outage after the owner of a shared directory is killed.")
+@click.option("--trials", default=10, type=click.IntRange(1, 100), help="Kill the owner this many times.")
+@json_option
+def takeover(trials: int, as_json: bool) -> None:
+    """Measure the time from the SIGKILL of a shared directory's owner to the next acknowledged write."""
+    from argosy.bench.scenarios.takeover import run
+
+    run_and_print(as_json, lambda progress: run(trials, progress))
+
+
 @main.command(short_help="Measure the speed of the simulator.")
 @click.option(
     "--seconds", default=60.0, type=StrictFloatRange(1), help="Inject faults for this many simulated seconds."

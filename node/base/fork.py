@@ -4,10 +4,11 @@ A forked child shares its parent's sockets, files and locks, but has only the th
 such resources add themselves to `fork_registry`.
 """
 
+import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handler of logging takes that module's lock)
 import os
 import sys
 import threading
-from typing import Protocol
+from typing import Any, Protocol, cast
 from weakref import WeakSet
 
 from argosy.node.base.interrupts import CODEC_FUNCTIONS, find_frame
@@ -24,7 +25,23 @@ class ForkAware(Protocol):
         ...
 
 
+class Pausable(Protocol):
+    """An object with background threads that a fork must not catch in the middle of their work."""
+
+    def pause_for_fork(self) -> None:
+        """Wait until the threads are idle. They must stay idle until the caller releases `fork_lock`."""
+        ...
+
+
 fork_registry: WeakSet[ForkAware] = WeakSet()
+pause_registry: WeakSet[Pausable] = WeakSet()  # Change it only under `fork_lock`.
+# A fork waits for this lock. A background thread holds it while it has descriptors that are not registered yet.
+fork_lock = threading.RLock()
+
+
+def holds_fork_lock() -> bool:
+    """Return whether the calling thread holds `fork_lock`."""
+    return bool(cast(Any, fork_lock)._is_owned())
 
 
 def _wait_for_codec() -> None:
@@ -38,12 +55,21 @@ def _wait_for_codec() -> None:
         threading.Event().wait(POLL_SECONDS)
 
 
+def _prepare() -> None:
+    fork_lock.acquire()
+    for each in list(pause_registry):
+        each.pause_for_fork()
+    _wait_for_codec()
+
+
 def _release_all() -> None:
     """Release all registered objects, and clear the registry so that a grandchild does not release them again."""
+    cast(Any, fork_lock)._at_fork_reinit()
     resources = list(fork_registry)
     fork_registry.clear()
+    pause_registry.clear()
     for each in resources:
         each.release_after_fork()
 
 
-os.register_at_fork(before=_wait_for_codec, after_in_child=_release_all)
+os.register_at_fork(before=_prepare, after_in_parent=fork_lock.release, after_in_child=_release_all)

@@ -3,7 +3,12 @@
 import os
 import signal
 import sys
+import threading
+import traceback
 import warnings
+
+import lmdb
+import pytest
 
 import argosy
 from argosy.node.storage.state.store import StateStore
@@ -11,8 +16,8 @@ from argosy.node.storage.state.store import StateStore
 ALARM_SECONDS = 30  # A child process exits after this time at the latest.
 
 
-def fork_child(action):
-    """Fork a process that runs `action` and exits. Returns its pid."""
+def fork_child(action, status=1):
+    """Fork a process that runs `action` and exits, with `status` if that returns. Returns its pid."""
     with warnings.catch_warnings():
         # Python warns of forking with threads, which is what these tests do on purpose.
         warnings.simplefilter("ignore", DeprecationWarning)
@@ -21,9 +26,16 @@ def fork_child(action):
         signal.alarm(ALARM_SECONDS)
         try:
             action()
+            os._exit(status)
+        except BaseException:
+            traceback.print_exc()
         finally:
             os._exit(1)
     return child
+
+
+def exit_code(child):
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
 def kill_if_running(child):
@@ -83,3 +95,49 @@ def test_grandchild_does_not_release_resources_a_second_time(tmp_path):
     with argosy.open(tmp_path):
         child = fork_child(fork_grandchild)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared):
+    def use_in_child():
+        for inherited in (lambda: tx["other"], lambda: list(rows), lambda: block.__exit__(None, None, None)):
+            with pytest.raises(argosy.NodeError, match="belongs to the process from which this one was forked"):
+                inherited()
+        assert db.runner is not runner and db.router is not router
+        db["child"] = repr(db.router.rng())
+        assert exit_code(fork_child(lambda: db.put("grandchild", "1"), status=0)) == 0
+        db.close()
+
+    with argosy.open(tmp_path, shared=shared, listen="127.0.0.1:0") as node:
+        db = node if shared else argosy.connect(node.runner.loop.transport._listener.address)
+        db.batch((b"%04d" % number, bytes(1000)) for number in range(3000))
+        runner, router, rows = db.runner, db.router, db.scan()
+        next(rows)
+        with (block := db.transaction()) as tx:
+            tx["parent"] = tx.get("missing", "1")
+            assert exit_code(fork_child(use_in_child, status=0)) == 0
+            draws = {repr(router.rng()).encode() for _ in range(100)}
+        assert db["child"] not in draws and db.get_many(["parent", "grandchild"]) == [b"1", b"1"]
+        assert len(list(rows)) == 2999 and db.runner is runner
+        db.close()
+
+
+def test_child_forked_from_a_busy_owner_can_open_the_stores_again(tmp_path):
+    def write():
+        while not stop.is_set():
+            db.batch((b"%04d" % number, bytes(3000)) for number in range(300))
+            assert len(list(db.scan())) == 300
+
+    def open_stores():
+        """Raise `lmdb.Error` if an inherited environment is still open, which would prevent a takeover."""
+        for name in ("state", "journal"):
+            lmdb.open(str(tmp_path / name), readonly=True, lock=False)
+
+    stop = threading.Event()
+    with argosy.open(tmp_path, shared=True, timeout=60) as db:
+        writer = threading.Thread(target=write)
+        writer.start()
+        statuses = {exit_code(fork_child(open_stores, status=0)) for _ in range(20)}
+        stop.set()
+        writer.join()
+    assert statuses == {0}

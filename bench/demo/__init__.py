@@ -1,4 +1,4 @@
-"""A demo with real node processes: `make demo`, or `python -m argosy.bench.demo`.
+"""A demo with real node processes: `argosy demo`, or `make demo` in a clone.
 
 Three nodes form a cluster and load 28,000 airports. Ranges split and rebalance automatically, while clients transfer
 money between accounts in different ranges. One node is killed, and a fourth takes over its replicas. At the end, the

@@ -1,5 +1,6 @@
 """The steps of the demo. The exit code is 0 if no data was lost or changed."""
 
+import signal
 import sys
 import time
 
@@ -96,6 +97,8 @@ def verify(db: argosy.Database, rows: dict[bytes, bytes], countries: list[str]) 
 def run_demo(cluster: ProcessCluster, printer: Printer) -> DemoResult:
     """Run all steps of the demo and return its outcome."""
     rows, countries = airports.rows(), airports.countries()
+    if not airports.is_real():
+        printer.print_line("using generated airports; `pip install airportsdata` provides the real ones")
     printer.print_line(f"starting {NODES} node processes with data in {cluster.directory}")
     cluster.start(NODES, CLUSTER_SETTINGS)
     printer.print_line(f"the cluster is up: {', '.join(each.address for each in cluster.nodes())}")
@@ -135,12 +138,17 @@ def run_demo(cluster: ProcessCluster, printer: Printer) -> DemoResult:
 def main(folder: str | None) -> None:
     """Start three nodes, load data, kill a node during transactions, and verify that nothing was lost."""
     printer = Printer()
+    for number in (signal.SIGTERM, signal.SIGHUP):  # These stop the nodes and remove their data, as Ctrl-C does.
+        if signal.getsignal(number) is not signal.SIG_IGN:
+            signal.signal(number, signal.default_int_handler)
     try:
         with ProcessCluster(folder) as cluster:
             result = run_demo(cluster, printer)
     except (BenchFailed, argosy.Unavailable, argosy.OutcomeUnknown) as error:
         printer.print_line(f"FAILED: {error}")
         sys.exit(1)
+    except KeyboardInterrupt:
+        sys.exit(130)
     printer.print_summary(result)
     sys.exit(1 if result.problems else 0)
 

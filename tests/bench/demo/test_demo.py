@@ -1,5 +1,7 @@
 """Tests of the demo's data, its verification, and the size of its output."""
 
+import subprocess
+import sys
 import time
 
 from argosy.bench.demo import airports
@@ -8,6 +10,7 @@ from argosy.bench.demo.accounts import TransferStats, account_key, transfer
 from argosy.bench.demo.output import Printer
 from argosy.bench.demo.range_watcher import RangeHistory
 from argosy.bench.demo.summary import DemoResult
+from argosy.bench.harness.cluster import wait_for
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.placement.protocol.admin import RangeStatus
 
@@ -109,3 +112,23 @@ def test_account_sorts_after_the_airports_of_its_country():
     assert len(rows) > 28_000
     assert all(key < account_key(key.split(b"/")[0].decode()) for key in rows)
     assert not rows.keys() & {account_key(each) for each in airports.countries()}
+
+
+def test_airports_are_generated_without_the_data_package(monkeypatch):
+    real_bytes = sum(map(len, airports.rows().values()))
+    monkeypatch.setitem(sys.modules, "airportsdata", None)
+    rows = airports.rows()
+    assert not airports.is_real()
+    assert len(rows) == airports.GENERATED_AIRPORTS
+    assert {key[:2].decode() for key in rows} == set(airports.countries())
+    assert 0.8 < sum(map(len, rows.values())) / real_bytes < 1.2  # The demo waits for splits by size.
+
+
+def test_demo_command_cleans_up_after_sigterm(tmp_path):
+    with subprocess.Popen([sys.executable, "-m", "argosy", "demo", "--folder", tmp_path]) as demo:
+        try:
+            wait_for("the first node", lambda: list(tmp_path.glob("*/n1")))
+        finally:
+            demo.terminate()
+    assert demo.returncode == 130
+    assert not list(tmp_path.iterdir())

@@ -3,6 +3,8 @@
 Each command family is one module, which holds its click declarations and its implementation:
 
     start.py         start: runs a node
+    dev/             dev: runs a local cluster in one terminal
+    keys.py          get, put, delete and scan
     status.py        status and nodes
     ranges.py        ranges, rules, split, merge and move
     decommission.py  drain, undrain, decommission and recommission
@@ -10,14 +12,14 @@ Each command family is one module, which holds its click declarations and its im
     recover.py       recover: restarts ranges that have lost their quorum
     cert.py          cert: creates and shows TLS certificates
     sql.py           sql: runs the SQL shell
-    bench.py         bench: runs the benchmark program
+    bench.py         bench and demo: run the benchmark program and the demo
     support/         code that the commands share
 
 To add the command NAME, define `NAME_command` in one of these modules and list it in `COMMANDS`. A module is imported
 only when one of its commands is used. This keeps `--help` and `status` fast: trio alone would take about a quarter of
 their start-up time.
 
-The exit status is 0 for success, 1 for a failure, 2 for wrong usage, 3 if a plan was shown but not confirmed, and 130
+The exit status is 0 for success, 1 for a failure, 2 for wrong usage, 3 if a change was not confirmed, and 130
 after Ctrl-C.
 """
 
@@ -32,6 +34,13 @@ from argosy.cli.support.group import CliGroup
 # The commands of each module, with their summaries for `argosy --help`.
 COMMANDS = {
     "argosy.cli.start": {"start": "Run a node until SIGINT or SIGTERM."},
+    "argosy.cli.dev.command": {"dev": "Run a local cluster in this terminal."},
+    "argosy.cli.keys": {
+        "get": "Print the value of a key.",
+        "put": "Set a key to a value.",
+        "delete": "Delete a key, or all keys with a prefix.",
+        "scan": "List keys and values in key order.",
+    },
     "argosy.cli.status": {
         "status": "Show whether the cluster is healthy.",
         "nodes": "List the nodes.",
@@ -53,7 +62,10 @@ COMMANDS = {
     "argosy.cli.recover": {"recover": "Recover from a permanently lost quorum."},
     "argosy.cli.cert": {"cert": "Create, renew and show TLS certificates."},
     "argosy.cli.sql": {"sql": "Run SQL interactively or from scripts."},
-    "argosy.cli.bench": {"bench": "Run benchmarks on this machine."},
+    "argosy.cli.bench": {
+        "bench": "Run benchmarks on this machine.",
+        "demo": "Watch a cluster lose a node under load.",
+    },
 }
 
 
@@ -63,10 +75,14 @@ def main() -> None:
     """Run and manage Argosy, a distributed, transactional, ordered key-value database.
 
     \b
-    Start a cluster of three nodes, each in its own terminal, and check it:
-      argosy start --data ./one
-      argosy start --data ./two --listen 127.0.0.1:4481 --join 127.0.0.1:4480
-      argosy start --data ./three --listen 127.0.0.1:4482 --join 127.0.0.1:4480
+    Run a local cluster of three nodes:
+      argosy dev
+
+    \b
+    Use it from another terminal:
+      argosy put greeting hello
+      argosy get greeting
+      argosy sql
       argosy status
     """
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):

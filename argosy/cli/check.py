@@ -13,7 +13,7 @@ from rich.progress import Progress
 
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
-from argosy.cli.support.options import cluster_options
+from argosy.cli.support.options import address_options, json_option
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import DirectoryInUse, DiskError, NodeError
@@ -91,8 +91,9 @@ class CheckReport:
     help="Check this data directory of a stopped node instead of a cluster.",
 )
 @click.option("--salvage-to", type=click.Path(), help="Copy all readable rows to this new directory. Requires --data.")
-@cluster_options
-def check_command(session: AdminSession, data: str | None, salvage_to: str | None) -> None:
+@address_options
+@json_option
+def check_command(data: str | None, salvage_to: str | None, address: str, tls_dir: str | None, as_json: bool) -> None:
     """Verify all stored data and list the damaged ranges.
 
     In a running cluster, every replica verifies its rows, and the replicas of each range are compared. With --data, the
@@ -103,8 +104,8 @@ def check_command(session: AdminSession, data: str | None, salvage_to: str | Non
     elif salvage_to is not None:
         raise click.UsageError("--salvage-to requires --data")
     else:
-        report = check_cluster(session)
-    report.print(session.as_json)
+        report = check_cluster(AdminSession(address, tls_dir, as_json))
+    report.print(as_json)
     sys.exit(0 if report.ok else 1)
 
 
@@ -130,7 +131,7 @@ def _progress_bar(label: str) -> Iterator[Callable[[int, int], None]]:
 def check_cluster(session: AdminSession) -> CheckReport:
     """Verify every replica of every range, and compare the replicas of each."""
     with (
-        remote.open_connection(session.address, session.tls_dir) as (connection, driver),
+        session.connect() as (connection, driver),
         _progress_bar("checking ranges") as progress,
     ):
         router = connection.core.router
@@ -195,7 +196,7 @@ def check_directory(data: Path, salvage_to: Path | None = None) -> CheckReport:
     try:
         directory = open_stopped_data_dir(data)
     except DirectoryInUse as error:
-        raise click.ClickException(f"{error}. Stop the node, or check its cluster with --at instead") from error
+        raise click.ClickException(f"{error}. Stop the node, or check its cluster with --connect instead") from error
     report = CheckReport()
     try:
         _check_stores(directory, report, salvage_to)

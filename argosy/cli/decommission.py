@@ -234,7 +234,7 @@ def _wait_with_progress(session: AdminSession, options: DecommissionOptions) -> 
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[left]}"), TimeRemainingColumn())
     quiet = session.as_json or not console.is_terminal
     with (
-        remote.open_connection(session.address, session.tls_dir) as (connection, driver),
+        session.connect() as (connection, driver),
         Progress(*columns, console=console, transient=True, disable=quiet) as bar,
     ):
         task = bar.add_task(f"node {options.node}", total=None, left="")

@@ -2,7 +2,7 @@
 
 import click
 
-from argosy.cli.support import output
+from argosy.cli.support import notation, output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.json_output import range_json, settings_json
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, StrictFloatRange, cluster_options
@@ -181,7 +181,7 @@ def merge_range(session: AdminSession, key: str) -> None:
 
 def _parse_range_key(key: str) -> bytes:
     try:
-        range_key = USER_SPACE + output.parse_key(key)
+        range_key = USER_SPACE + notation.parse(key)
     except ValueError as error:
         problem = "hexadecimal after 0x" if key.startswith("0x") else "UTF-8; write its bytes in hexadecimal after 0x"
         raise click.BadParameter(f"{key} is not valid {problem}", param_hint="KEY") from error

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-import argosy
 from argosy.api.sync import Database
-from argosy.cli.support.options import DEFAULT_ADDRESS, OrderedOptionsCommand
+from argosy.cli.support.options import CREATE_DATA_HELP, OrderedOptionsCommand, target_options
+from argosy.cli.support.target import Target
 from argosy.node.base.clock import Clock
 
 if TYPE_CHECKING:
@@ -23,23 +23,7 @@ EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
 
 
 @click.command("sql", cls=OrderedOptionsCommand)
-@click.option(
-    "--data",
-    type=click.Path(file_okay=False),
-    help="Open this data directory, which no other process may have open. It is created if it is missing.",
-)
-@click.option(
-    "--tls-dir", type=click.Path(exists=True, file_okay=False), help="Use the client certificate in this directory."
-)
-@click.option(
-    "--connect",
-    "address",
-    default=DEFAULT_ADDRESS,
-    show_default=True,
-    envvar="ARGOSY_ADDRESS",
-    show_envvar=True,
-    help="Connect to any of these nodes: HOST:PORT, separated by commas.",
-)
+@target_options(CREATE_DATA_HELP)
 @click.option("-c", "--command", multiple=True, help="Run these statements, separated by semicolons. Can be repeated.")
 @click.option(
     "-f",
@@ -68,18 +52,13 @@ def sql_command(**options: Any) -> None:
     run(**options)
 
 
-def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> None:
+def run(target: Target, **options: Any) -> None:
     """Run the scripts, or else the interactive shell or standard input. Raises `SystemExit` if a script fails."""
-    if data is not None and not {"address", "tls_dir"}.isdisjoint(options["order"]):
-        raise click.UsageError(
-            "--data cannot be combined with --connect or --tls-dir; use either a data directory or a cluster"
-        )
     sources = list(_script_sources(**options))
-    target = data if data is not None else address
-    with argosy.open(data) if data is not None else argosy.connect(address, tls_dir=tls_dir) as database:
+    with target.open_database(create=True) as database:
         shell = _make_shell(database, options["mode"])
         if not sources and shell.screen.interactive:
-            _run_interactive(shell, target)
+            _run_interactive(shell, target.name)
             return
         ok = _run_scripts(shell, sources or [(_reconfigure_utf8(sys.stdin), "")], options["keep_going"])
         shell.close()

@@ -41,7 +41,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "matplotlib": ("bench/suite/plots.py", "bench/suite/sections.py"),
     "pytest": ("argosy/plugin.py",),
     # sockets
-    "socket": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
+    "socket": ("node/transport/transport.py", "node/transport/sockets.py", "argosy/cli/dev/layout.py", "bench/*"),
     "select": ("node/storage/state/writer_client.py", "bench/harness/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
     "ssl": ("node/transport/tls.py",),
@@ -54,6 +54,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/drivers/*",
         "argosy/runtime/remote.py",
         "argosy/dbapi/connection.py",
+        "argosy/cli/dev/node.py",
         SHELL,
         "bench/*",
     ),
@@ -66,7 +67,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "multiprocessing": (),
     "concurrent": (),
     "asyncio": (),
-    "subprocess": ("node/base/child_process.py", SHELL, "bench/*"),
+    "subprocess": ("node/base/child_process.py", "argosy/cli/dev/supervisor.py", SHELL, "bench/*"),
     "signal": (
         "node/base/child_process.py",
         "node/storage/state/writer_process.py",

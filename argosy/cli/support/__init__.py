@@ -2,8 +2,10 @@
 
 group.py         the top-level click group: lazy loading and error reporting
 options.py       shared option types and decorators
+target.py        the cluster or data directory that a command works on
 admin_client.py  admin requests to the placement driver
-output.py        tables, sizes, durations and keys
+output.py        tables, sizes and durations
+notation.py      keys and values as text or hexadecimal
 json_output.py   the `--json` serializers
 streams.py       closed or full output streams
 log.py           the log of `argosy start`

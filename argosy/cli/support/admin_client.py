@@ -8,7 +8,9 @@ from typing import Any
 import click
 
 from argosy.cli.support import output
+from argosy.cli.support.target import Target
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.placement.protocol.admin import ListRanges, RangeStatus
@@ -23,11 +25,16 @@ RequestFn = Callable[[Any], Any]  # Sends a request to the placement driver and 
 
 @dataclass(frozen=True, slots=True)
 class AdminSession:
-    """The cluster address, TLS directory and output format of one command."""
+    """The cluster and the output format of one command. `data` replaces `address`, as in `Target`."""
 
     address: str
     tls_dir: str | None
     as_json: bool
+    data: str | None = None
+
+    def connect(self) -> AbstractContextManager[tuple[remote.ClusterConnection, BlockingDriver]]:
+        """Return a context manager that yields a connection to the cluster and its driver."""
+        return Target(self.address, self.tls_dir, self.data).open_connection()
 
     def request(self, message: Any) -> Any:
         """Send a request to the placement driver and return its response.
@@ -35,7 +42,7 @@ class AdminSession:
         A temporary refusal is retried for up to `RETRY_TIMEOUT_SECONDS`. Raises `Unavailable` if there is no response,
         and `ClickException` if the request is refused.
         """
-        with remote.open_connection(self.address, self.tls_dir) as (connection, driver):
+        with self.connect() as (connection, driver):
             reply = driver.run(self._request_with_retries(connection, message))
         if isinstance(reply, Refused):
             raise click.ClickException(reply.reason)

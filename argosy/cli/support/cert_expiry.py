@@ -45,8 +45,8 @@ class CertificateReport:
         lines = expiry_warnings([*self.client, *node_certificates])
         if unseen := [node for node, each in self.nodes.items() if each is None]:
             lines.append(
-                f"could not fetch the certificate of {format_ids('node', unseen)}; run `argosy status --at "
-                "ADDRESS` with a node's address to see why"
+                f"could not fetch the certificate of {format_ids('node', unseen)}; run `argosy status "
+                "--connect ADDRESS` with a node's address to see why"
             )
         return lines
 

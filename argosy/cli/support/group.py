@@ -7,8 +7,9 @@ from importlib import import_module
 from typing import Any
 
 import click
+from click.shell_completion import CompletionItem
 
-from argosy import Unavailable
+from argosy import Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.cli.support.streams import flush, flushed_on_exit
 from argosy.node.base.errors import NodeError
 
@@ -35,6 +36,12 @@ class CliGroup(click.Group):
         with formatter.section("Commands"):
             formatter.write_dl(sorted(self._summaries.items()))
 
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """Complete a command name or an option without importing the commands."""
+        names = sorted(name for name in self._summaries if name.startswith(incomplete))
+        options = click.Command.shell_complete(self, ctx, incomplete)
+        return [*(CompletionItem(name, help=self._summaries[name]) for name in names), *options]
+
     def main(self, *arguments: Any, **named: Any) -> Any:
         """Run the command line, without printing an error if the reader of the output has gone away."""
         with flushed_on_exit():
@@ -44,7 +51,7 @@ class CliGroup(click.Group):
         """Run the command, and turn errors that the user can act on into one line and exit status 1."""
         try:
             return super().invoke(ctx)
-        except (NodeError, Unavailable) as error:
+        except (NodeError, Unavailable, Aborted, OutcomeUnknown, BadInput) as error:
             raise click.ClickException(str(error)) from error
         except OSError as error:
             from argosy.node.storage.disk.space import DISK_FULL_ERRNOS

@@ -3,13 +3,21 @@
 from collections.abc import Callable
 from functools import wraps
 from math import isnan
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
+from click.core import ParameterSource
+
+if TYPE_CHECKING:
+    from argosy.cli.support.target import Target
 
 DEFAULT_ADDRESS = "127.0.0.1:4480"
 COUNT_TYPE = click.IntRange(0, 1 << 50)
 ID_TYPE = click.IntRange(1, 1 << 50)  # Node and range ids. Messages cannot encode much larger integers.
+OPEN_DATA_HELP = "Use this data directory: attach to the node that is running on it, or else open it."
+CREATE_DATA_HELP = f"{OPEN_DATA_HELP} It is created if it is missing."
+
+Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class StrictFloatRange(click.FloatRange):
@@ -32,32 +40,67 @@ class OrderedOptionsCommand(click.Command):
         return rest
 
 
-def cluster_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add --at, --tls-dir and --json to a command, and pass them to it as an `AdminSession`."""
-
-    @wraps(command)
-    def with_session(address: str, tls_dir: str | None, as_json: bool, **options: Any) -> None:
-        # The import is late so that commands without these options do not load the client.
-        from argosy.cli.support.admin_client import AdminSession
-
-        command(AdminSession(address, tls_dir, as_json), **options)
-
+def address_options(command: Command) -> Command:
+    """Add --connect and --tls-dir to a command, as the parameters `address` and `tls_dir`."""
+    address: dict[str, Any] = {"default": DEFAULT_ADDRESS, "envvar": "ARGOSY_ADDRESS", "metavar": "ADDRESSES"}
     for option in (
-        click.option("--json", "as_json", is_flag=True, help="Print JSON instead of text."),
         click.option(
             "--tls-dir",
             type=click.Path(exists=True, file_okay=False),
             help="Use the client certificate in this directory.",
         ),
+        click.option("--at", "address", hidden=True, **address),  # A released spelling of --connect.
         click.option(
-            "--at",
+            "--connect",
             "address",
-            default=DEFAULT_ADDRESS,
             show_default=True,
-            envvar="ARGOSY_ADDRESS",
             show_envvar=True,
             help="Connect to any of these nodes: HOST:PORT, separated by commas.",
+            **address,
         ),
     ):
-        with_session = option(with_session)
+        command = option(command)
+    return command
+
+
+def target_options(data_help: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    """Return a decorator that adds --connect, --tls-dir and --data, and passes them as the parameter `target`."""
+
+    def decorate(command: Callable[..., None]) -> Callable[..., None]:
+        @address_options
+        @click.option("--data", type=click.Path(file_okay=False), help=data_help)
+        @wraps(command)
+        def with_target(address: str, tls_dir: str | None, data: str | None, **options: Any) -> None:
+            # The import is late so that commands without these options do not load the client.
+            from argosy.cli.support.target import Target
+
+            # --data overrides $ARGOSY_ADDRESS, which is often set for a whole session.
+            explicit = click.get_current_context().get_parameter_source("address") is ParameterSource.COMMANDLINE
+            if data is not None and (explicit or tls_dir is not None):
+                raise click.UsageError(
+                    "--data cannot be combined with --connect or --tls-dir; use either a data directory or a cluster"
+                )
+            command(target=Target(address, tls_dir, data), **options)
+
+        return with_target
+
+    return decorate
+
+
+def json_option(command: Command) -> Command:
+    """Add --json to a command, as the parameter `as_json`."""
+    return click.option("--json", "as_json", is_flag=True, help="Print JSON instead of text.")(command)
+
+
+def cluster_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add --connect, --tls-dir, --data and --json to a command, and pass them to it as an `AdminSession`."""
+
+    @target_options("Attach to the node that is running on this data directory.")
+    @json_option
+    @wraps(command)
+    def with_session(target: "Target", as_json: bool, **options: Any) -> None:
+        from argosy.cli.support.admin_client import AdminSession
+
+        command(AdminSession(target.address, target.tls_dir, as_json, target.data), **options)
+
     return with_session

@@ -1,4 +1,4 @@
-"""Formatting of tables, sizes and durations for the user, and parsing of keys.
+"""Formatting of tables, sizes and durations for the user.
 
 Stored data may contain terminal control sequences, so table cells are escaped before they are printed.
 """
@@ -20,11 +20,6 @@ PIPE_WIDTH = 140  # The table width in a pipe, in characters. It is wide enough 
 def console() -> Console:
     """Return the console for tables: the terminal at its own width, or a pipe without colors."""
     return Console(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
-
-
-def parse_key(text: str) -> bytes:
-    """Parse a key given as UTF-8 text, or as hexadecimal after `0x`. Raises `ValueError` if it is invalid."""
-    return bytes.fromhex(text[2:]) if text.startswith("0x") else text.encode("utf-8")
 
 
 def format_size(size: int) -> str:

@@ -45,7 +45,8 @@ def test_node_with_an_expired_certificate_is_reported(address, tmp_path):
     create_certificate(tmp_path / "authority", tmp_path / "node", days=0)
     report = fetch_certificates(str(tmp_path / "client"), {1: address})
     assert report.warnings() == [
-        "could not fetch the certificate of node 1; run `argosy status --at ADDRESS` with a node's address to see why"
+        "could not fetch the certificate of node 1; run `argosy status --connect ADDRESS` with a node's address to "
+        "see why"
     ]
     assert report.to_json()[-1] == {"node": 1, "file": "node.crt", "ends": None, "days_left": None}
 

@@ -96,7 +96,7 @@ def test_damaged_log_store_is_reported(data):
 def test_data_directory_in_use_is_not_checked(data):
     with argosy.open(data):
         result = check(data)
-    assert (result.exit_code, "check its cluster with --at" in result.output) == (1, True)
+    assert (result.exit_code, "check its cluster with --connect" in result.output) == (1, True)
 
 
 def lmdb_rows(state: Path):

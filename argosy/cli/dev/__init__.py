@@ -1,0 +1,8 @@
+"""The command `argosy dev`, which runs a local cluster of `argosy start` processes in one terminal.
+
+command.py     the options
+layout.py      the directory and port of each node
+supervisor.py  starts, watches and stops the node processes
+messages.py    the connection instructions and the prefixed log lines
+node.py        the program of a node process, which exits with the supervisor
+"""

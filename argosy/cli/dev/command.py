@@ -1,0 +1,39 @@
+"""The declaration of `argosy dev`."""
+
+from pathlib import Path
+
+import click
+import trio
+
+from argosy.cli.dev.layout import DEFAULT_NODES, NODES_MAX, PORT_MAX
+from argosy.cli.dev.supervisor import run_cluster
+from argosy.cli.support.options import DEFAULT_ADDRESS
+from argosy.node.transport.address import parse_address
+
+
+@click.command("dev")
+@click.option(
+    "--nodes",
+    type=click.IntRange(1, NODES_MAX),
+    help=f"Run this many nodes. The default is {DEFAULT_NODES}, or as many as --data already holds.",
+)
+@click.option(
+    "--data",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Keep the data in this directory, with one subdirectory per node. The default is a temporary directory.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(0, PORT_MAX),
+    default=parse_address(DEFAULT_ADDRESS)[1],
+    show_default=True,
+    help="Run the first node on this port and the others on the following ones; 0 picks free ports.",
+)
+def dev_command(nodes: int | None, data: Path | None, port: int) -> None:
+    """Run a local cluster in this terminal, until Ctrl-C or SIGTERM.
+
+    The command waits until the cluster is ready, prints how to connect, and shows the logs of the nodes. If a node
+    dies, the others keep running. Only this machine can connect.
+    """
+    if failure := trio.run(run_cluster, nodes, data, port):
+        raise click.ClickException(failure)

@@ -1,0 +1,70 @@
+"""The directory and port of each node of a local cluster."""
+
+import errno
+import socket
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from argosy.node.transport.address import format_address
+
+HOST = "127.0.0.1"
+DEFAULT_NODES = 3
+NODES_MAX = 9
+PORT_MAX = 65_535
+
+
+@dataclass(frozen=True, slots=True)
+class NodePlan:
+    """One node to start. In a new cluster, `number` becomes its node id."""
+
+    number: int
+    directory: Path
+    listen: str
+
+
+def plan_nodes(root: Path, count: int | None, first_port: int) -> list[NodePlan]:
+    """Return the nodes in the order in which they must start. Raises `ClickException` if they cannot run.
+
+    Nodes that already belong to the cluster come first. A new node needs their quorum to join, and would create a
+    second cluster if it were the first to start.
+    """
+    try:
+        if (root / "identity").exists():
+            raise click.ClickException(
+                f"{root} is the data directory of a single node; run it with `argosy start`, or use another directory"
+            )
+        members = [number for number in range(1, NODES_MAX + 1) if (_directory(root, number) / "journal").exists()]
+    except OSError as error:
+        raise click.ClickException(f"{root} cannot be read: {error.strerror}; use another directory") from error
+    if count is None:
+        count = len(members) or DEFAULT_NODES
+    if count < len(members):
+        raise click.ClickException(
+            f"{root} holds a cluster of {len(members)} nodes; omit --nodes, or use another directory"
+        )
+    numbers = [*members, *(number for number in range(1, NODES_MAX + 1) if number not in members)][:count]
+    ports = {number: first_port and first_port + index for index, number in enumerate(sorted(numbers))}
+    for port in ports.values():
+        _require_free(port)
+    return [NodePlan(number, _directory(root, number), format_address(HOST, ports[number])) for number in numbers]
+
+
+def _directory(root: Path, number: int) -> Path:
+    return root / f"node{number}"
+
+
+def _require_free(port: int) -> None:
+    """Raise `ClickException` if a node could not listen on the port, so that no node starts in vain."""
+    if port > PORT_MAX:
+        raise click.ClickException(f"the nodes would need ports above {PORT_MAX}; pass a lower --port")
+    try:
+        socket.create_server((HOST, port)).close()
+    except OSError as error:
+        problem = (
+            "is in use, perhaps by another `argosy dev`; stop that program, or"
+            if error.errno == errno.EADDRINUSE
+            else f"cannot be used: {error.strerror};"
+        )
+        raise click.ClickException(f"port {port} {problem} pass another --port (0 picks free ports)") from error

@@ -1,0 +1,280 @@
+"""The commands `argosy get`, `put`, `delete` and `scan`.
+
+Arguments are validated before the database is opened, so that a mistake creates no data directory.
+`support/notation.py` defines how keys and values are written.
+"""
+
+import sys
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any
+
+import click
+
+from argosy.api.sync import Database, Row, Transaction
+from argosy.cli.support import notation, output
+from argosy.cli.support.options import CREATE_DATA_HELP, OPEN_DATA_HELP, Command, json_option, target_options
+from argosy.cli.support.target import Target
+from argosy.node.base.terminal import escape_control_chars
+from argosy.ranges.base.config import VALUE_BYTES_MAX
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.protocol.errors import BadInput
+
+DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. The longest keys fit.
+QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
+PREFIX_IS_START = "\0"  # The value of a bare `scan --prefix`. No real argument can contain this character.
+
+
+class InvalidArgument(click.ClickException):
+    """A usage error that is reported in one line."""
+
+    exit_code = 2
+
+
+class NotConfirmed(click.ClickException):
+    """A delete that needs --yes."""
+
+    exit_code = 3
+
+
+class KeyCommand(click.Command):
+    """A command whose arguments are data, and may therefore look like options."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the arguments, and explain how to pass one such as -5."""
+        try:
+            return super().parse_args(ctx, args)
+        except click.NoSuchOption as error:
+            if error.option_name.startswith("--"):
+                raise
+            raise InvalidArgument(
+                f"no such option: {escape_control_chars(error.option_name)}; if a key or value starts with a dash, "
+                "write the options first, then --, then the arguments"
+            ) from error
+
+
+def format_options(command: Command) -> Command:
+    """Add --text and --json."""
+    option = click.option("--text", is_flag=True, help="Take the arguments as text, even if they start with 0x.")
+    return option(json_option(command))
+
+
+def listing_options(command: Command) -> Command:
+    """Add the options that shape a list of rows."""
+    for option in (
+        click.option("--keys-only", is_flag=True, help="List the keys without their values."),
+        click.option("--reverse", is_flag=True, help="List the keys in descending order."),
+        click.option("--limit", type=click.IntRange(min=1), metavar="N", help="List at most this many keys."),
+    ):
+        command = option(command)
+    return command
+
+
+@click.command("get", cls=KeyCommand)
+@click.argument("key")
+@click.option("--prefix", is_flag=True, help="List all keys that start with KEY, as `argosy scan` does.")
+@listing_options
+@format_options
+@target_options(OPEN_DATA_HELP)
+def get_command(target: Target, key: str, prefix: bool, text: bool, as_json: bool, **listing: Any) -> None:
+    """Print the value of KEY. The exit status is 1 if the key does not exist.
+
+    KEY is UTF-8 text, or hexadecimal after 0x. A pipe or file receives exactly the value's bytes, with no newline
+    added. On a terminal, control characters are escaped, a binary value is shown in hexadecimal, and the line is ended.
+    """
+    key_bytes = _parse_key(key, "KEY", text)
+    if prefix:
+        _list_rows(target, b"", None, key_bytes, as_json, **listing)
+        return
+    if any(listing.values()):
+        raise InvalidArgument("--limit, --reverse and --keys-only apply to a list of keys; add --prefix")
+    with target.open_database() as db:
+        value = db.get(key_bytes)
+    if value is None:
+        raise click.ClickException(f"key not found: {notation.format_key(key_bytes)}; `argosy scan` lists the keys")
+    if as_json:
+        _print_lines([notation.format_json(key=key_bytes, value=value)])
+    elif sys.stdout.isatty():
+        _print_lines([notation.format_for_terminal(value, multiline=True).removesuffix("\n")])
+    else:
+        sys.stdout.buffer.write(value)
+
+
+@click.command("put", cls=KeyCommand)
+@click.argument("key")
+@click.argument("value", required=False)
+@format_options
+@target_options(CREATE_DATA_HELP)
+def put_command(target: Target, key: str, value: str | None, text: bool, as_json: bool) -> None:
+    """Set KEY to VALUE.
+
+    Both are UTF-8 text, or hexadecimal after 0x. If VALUE is missing or -, the value is exactly the bytes of standard
+    input, including a final newline.
+    """
+    key_bytes = _parse_key(key, "KEY", text)
+    if value is None or (value == notation.STDIN_VALUE and not text):
+        if sys.stdin.isatty():
+            click.echo("type the value, and end it with Ctrl-D", err=True)
+        value_bytes = sys.stdin.buffer.read(VALUE_BYTES_MAX + 1)
+    else:
+        value_bytes = _parse(value, "VALUE", text)
+    if len(value_bytes) > VALUE_BYTES_MAX:
+        raise InvalidArgument(
+            f"the value is larger than the limit of {VALUE_BYTES_MAX} bytes, so nothing was written; compress it, or "
+            "divide it among several keys"
+        )
+    with target.open_database(create=True) as db:
+        db.put(key_bytes, value_bytes)
+    _print_lines([notation.format_json(key=key_bytes, size=len(value_bytes)) if as_json else "OK"])
+
+
+@click.command("delete", cls=KeyCommand)
+@click.argument("key")
+@click.option("--prefix", is_flag=True, help="Delete all keys that start with KEY.")
+@click.option("--yes", is_flag=True, help="Allow an empty prefix, and a delete that needs several transactions.")
+@format_options
+@target_options(OPEN_DATA_HELP)
+def delete_command(target: Target, key: str, prefix: bool, yes: bool, text: bool, as_json: bool) -> None:
+    """Delete KEY, and print how many keys were deleted. A missing key is not an error.
+
+    KEY is UTF-8 text, or hexadecimal after 0x. With --prefix, the keys are deleted in one transaction. If they are too
+    many for that, nothing is deleted unless you pass --yes, which deletes them in batches. SQL tables are not affected.
+    """
+    key_bytes = _parse_key(key, "KEY", text)
+    if prefix and not key_bytes and not yes:
+        raise NotConfirmed("an empty prefix matches every key, so nothing was deleted; pass --yes to delete them all")
+    with target.open_database() as db:
+        count = _delete_prefix(db, key_bytes, yes) if prefix else db.run(_delete_key, key_bytes)
+    _print_lines([notation.format_json(deleted=count) if as_json else f"deleted {output.format_count(count, 'key')}"])
+
+
+@click.command("scan", cls=KeyCommand)
+@click.argument("start", required=False)
+@click.argument("end", required=False)
+@click.option(
+    "--prefix",
+    is_flag=False,
+    flag_value=PREFIX_IS_START,
+    metavar="[PREFIX]",
+    help="List only the keys that start with PREFIX, which defaults to START.",
+)
+@listing_options
+@format_options
+@target_options(OPEN_DATA_HELP)
+def scan_command(
+    target: Target, start: str | None, end: str | None, prefix: str | None, text: bool, **listing: Any
+) -> None:
+    """List the keys from START up to, but not including, END. All rows come from one snapshot.
+
+    Each line has a key, a tab and the value, or a JSON object with --json. Keys are UTF-8 text, or hexadecimal after
+    0x, both as arguments and in the output.
+    """
+    if prefix == PREFIX_IS_START:
+        if start is None:
+            raise InvalidArgument("--prefix needs a prefix, as in `argosy scan --prefix user/`")
+        prefix = start
+    first = _parse_key(start or "", "START", text)
+    last = None if end is None else _parse_key(end, "END", text)
+    if last is not None and last < first:
+        raise InvalidArgument("END is before START; give the lower key first, also with --reverse")
+    _list_rows(target, first, last, _parse_key(prefix or "", "PREFIX", text), **listing)
+
+
+# -- Arguments and output ----------------------------------------------------------------------------------------------
+
+
+def _parse(argument: str, name: str, as_text: bool) -> bytes:
+    try:
+        return argument.encode("utf-8") if as_text else notation.parse(argument)
+    except UnicodeEncodeError as error:
+        raise InvalidArgument(f"{name} is not valid UTF-8; write its bytes in hexadecimal after 0x") from error
+    except ValueError as error:
+        quoted = escape_control_chars(argument[:QUOTED_CHARS_MAX]) + "..." * (len(argument) > QUOTED_CHARS_MAX)
+        raise InvalidArgument(
+            f"{name} {quoted} is not valid hexadecimal; write two digits per byte, or pass --text if it is text"
+        ) from error
+
+
+def _parse_key(argument: str, name: str, as_text: bool) -> bytes:
+    key = _parse(argument, name, as_text)
+    try:
+        Keyspace(USER_SPACE).range_key(key)
+    except BadInput as error:
+        raise InvalidArgument(f"{error}; use a shorter {name}") from error
+    return key
+
+
+def _list_rows(
+    target: Target, start: bytes, end: bytes | None, prefix: bytes, as_json: bool, keys_only: bool, **scan: Any
+) -> None:
+    format_value = notation.format_for_terminal if sys.stdout.isatty() else notation.format_value
+
+    def format_row(row: Row) -> str:
+        key, value = row
+        if as_json:
+            return notation.format_json(key=key) if keys_only else notation.format_json(key=key, value=value)
+        return notation.format_key(key) if keys_only else f"{notation.format_key(key)}\t{format_value(value)}"
+
+    with target.open_database() as db:
+        _print_lines(map(format_row, db.scan(start, end, prefix=prefix, **scan)))
+
+
+def _print_lines(lines: Iterable[str]) -> None:
+    """Print lines as they are produced. A pipe receives UTF-8 regardless of the locale, so that nothing is lost."""
+    if sys.stdout.isatty():
+        sys.stdout.writelines(f"{line}\n" for line in lines)
+    else:
+        sys.stdout.buffer.writelines(f"{line}\n".encode() for line in lines)
+    sys.stdout.flush()
+
+
+# -- Deleting ----------------------------------------------------------------------------------------------------------
+
+
+class _TooManyKeys(Exception):
+    """The keys to delete do not fit in one transaction."""
+
+
+def _delete_key(transaction: Transaction, key: bytes) -> int:
+    if key not in transaction:
+        return 0
+    transaction.delete(key)
+    return 1
+
+
+def _delete_prefix(db: Database, prefix: bytes, allow_batches: bool) -> int:
+    """Delete the keys that start with `prefix`, atomically if possible, and return their number."""
+    with suppress(_TooManyKeys):
+        return len(db.run(_delete_span, prefix, prefix, None))
+    problem = (
+        f"the prefix matches more than one transaction can delete ({TRANSACTION_KEYS_MAX:,} keys, or "
+        f"{output.format_size(WRITE_SET_KEY_BYTES_MAX)} of keys)"
+    )
+    if not allow_batches:
+        raise NotConfirmed(f"{problem}, so nothing was deleted; pass --yes to delete in batches, which is not atomic")
+    click.echo(f"{problem}; deleting in batches of {DELETE_BATCH_KEYS:,} keys, which is not atomic", err=True)
+    count, start = 0, prefix
+    try:
+        while keys := db.run(_delete_span, prefix, start, DELETE_BATCH_KEYS):
+            count, start = count + len(keys), keys[-1] + b"\x00"
+            click.echo(f"deleted {count:,} keys so far", err=True)
+    except BaseException:
+        click.echo(f"stopped after deleting at least {count:,} keys; repeat the command to delete the rest", err=True)
+        raise
+    return count
+
+
+def _delete_span(transaction: Transaction, prefix: bytes, start: bytes, limit: int | None) -> list[bytes]:
+    """Delete up to `limit` keys with the prefix, from `start` on, and return them. Raises `_TooManyKeys`."""
+    keys: list[bytes] = []
+    size = 0
+    for key, _ in transaction.scan(start, prefix=prefix, limit=limit):
+        keys.append(key)
+        size += len(USER_SPACE) + len(key)
+        if len(keys) > TRANSACTION_KEYS_MAX or size > WRITE_SET_KEY_BYTES_MAX:
+            raise _TooManyKeys
+    for key in keys:
+        transaction.delete(key)
+    return keys

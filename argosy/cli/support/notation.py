@@ -1,0 +1,66 @@
+"""The notation for keys and values on the command line: UTF-8 text, or hexadecimal after `0x`.
+
+`parse` inverts `format_key`, `format_value` and `format_json` for any bytes. Text that starts with `0x` is therefore
+written in hexadecimal.
+"""
+
+import json
+
+from argosy.node.base.terminal import escape_control_chars
+
+HEX_PREFIX = "0x"
+STDIN_VALUE = "-"  # The VALUE argument that stands for standard input.
+
+
+def parse(text: str) -> bytes:
+    """Return the bytes that `text` stands for. Raises `ValueError` if it is invalid."""
+    return bytes.fromhex(text.removeprefix(HEX_PREFIX)) if text.startswith(HEX_PREFIX) else text.encode("utf-8")
+
+
+def format_key(key: bytes) -> str:
+    """Format a key so that it can be copied into a command.
+
+    Hexadecimal is also used for a key that is empty, looks like an option, or has an invisible space at either end.
+    """
+    text = format_value(key)
+    return text if text and text == text.strip() and not text.startswith("-") else _hex(key)
+
+
+def format_value(value: bytes) -> str:
+    """Format a value on one line, without tabs or other control characters."""
+    text = _text_or_hex(value)
+    return text if text.isprintable() and text != STDIN_VALUE else _hex(value)
+
+
+def format_json(**fields: bytes | int) -> str:
+    """Format a JSON object on one line. Unprintable characters appear only as JSON escapes."""
+    plain = {name: _text_or_hex(each) if isinstance(each, bytes) else each for name, each in fields.items()}
+    line = json.dumps(plain, ensure_ascii=False)
+    return line if line.isprintable() else json.dumps(plain)
+
+
+def format_for_terminal(value: bytes, multiline: bool = False) -> str:
+    """Format a value for reading, with control characters escaped. `multiline` keeps line breaks and tabs."""
+    text = _decode(value)
+    if text is None:
+        return _hex(value)
+    if not multiline:
+        return escape_control_chars(text)
+    return "".join(each if each in "\n\t" else escape_control_chars(each) for each in text)
+
+
+def _text_or_hex(data: bytes) -> str:
+    text = _decode(data)
+    return _hex(data) if text is None or text.startswith(HEX_PREFIX) else text
+
+
+def _decode(data: bytes) -> str | None:
+    """Return the data as text, or None if it is binary. No command-line argument can hold a zero byte."""
+    try:
+        return None if 0 in data else data.decode("utf-8")
+    except UnicodeDecodeError:
+        return None
+
+
+def _hex(data: bytes) -> str:
+    return HEX_PREFIX + data.hex()

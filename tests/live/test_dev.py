@@ -1,0 +1,113 @@
+"""Tests of `argosy dev` with real processes."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+import argosy
+from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.processes import child_pids
+
+SECONDS = 90.0
+
+
+class Dev:
+    """An `argosy dev` process in its own process group, as in a terminal. Its temporary files go into `folder`."""
+
+    def __init__(self, folder, *options):
+        folder.mkdir()
+        self.folder, self.log = folder, folder.with_suffix(".log")
+        with self.log.open("wb") as log:
+            self.process = subprocess.Popen(
+                [sys.executable, "-m", "argosy", "dev", "--port", "0", *options],
+                env=os.environ | {"TMPDIR": str(folder)}, stdout=log, stderr=log, process_group=0,
+            )  # fmt: skip
+
+    def expect(self, pattern):
+        def search():
+            ended, text = self.process.poll() is not None, self.log.read_text()
+            found = re.search(pattern, text)
+            assert found or not ended, text
+            return found
+
+        return wait_for(pattern, search, SECONDS)
+
+    def ready(self):
+        """Wait for the instructions, and return the addresses and the process ids in them."""
+        self.expect(r"(?s)The cluster is ready.*Press Ctrl-C")
+        pids = [int(each) for each in re.findall(r"pid (\d+)", self.log.read_text())]
+        return self.expect(r'argosy.connect\("(.*)"\)')[1], pids
+
+    def stop(self, number):
+        os.killpg(self.process.pid, number)
+        return self.process.wait(SECONDS)
+
+
+@pytest.fixture
+def start(tmp_path):
+    started = []
+
+    def start(*options):
+        started.append(Dev(tmp_path / f"dev{len(started)}", *options))
+        return started[-1]
+
+    yield start
+    for each in started:
+        each.process.kill()
+        each.process.wait()
+
+
+def is_alive(pid):
+    with suppress(FileNotFoundError, ProcessLookupError):
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
+    return False
+
+
+def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start, tmp_path):
+    first = start("--data", tmp_path / "data")
+    addresses, pids = first.ready()
+    os.kill(pids[0], signal.SIGKILL)
+    first.expect("Node 1 was killed by SIGKILL; 2 nodes still running")
+    with argosy.connect(addresses) as db:
+        db["kept"] = "yes"
+    assert first.stop(signal.SIGINT) == 0
+    assert first.expect(r"node 2 \| .* stopped") and first.expect(r"node 3 \| .* stopped")
+    assert not any(map(is_alive, pids))
+
+    second = start("--data", tmp_path / "data")
+    addresses, pids = second.ready()
+    with argosy.connect(addresses) as db:
+        assert db["kept"] == b"yes"
+    rival = start("--data", tmp_path / "data")
+    assert rival.process.wait(SECONDS) == 1
+    rival.expect("Error: node 1 could not start: .* is in use")
+
+    descendants = [*pids, *(child for pid in pids for child in child_pids(pid))]
+    second.stop(signal.SIGKILL)
+    wait_for("the nodes to exit", lambda: not any(map(is_alive, descendants)))
+
+
+@pytest.mark.parametrize(("number", "moment"), [(signal.SIGINT, "Starting"), (signal.SIGTERM, "node 1 .* serving")])
+def test_signal_during_startup_leaves_nothing_behind(start, number, moment):
+    dev = start()
+    dev.expect(moment)
+    pids = wait_for("a node process", lambda: child_pids(dev.process.pid))
+    assert dev.expect("temporary directory") and list(dev.folder.iterdir())
+    assert dev.stop(number) == 0
+    assert not any(map(is_alive, pids))
+    assert not list(dev.folder.iterdir())
+    assert "Traceback" not in dev.log.read_text()
+
+
+def test_command_fails_when_its_last_node_dies(start):
+    dev = start("--nodes", "1")
+    _, (pid,) = dev.ready()
+    os.kill(pid, signal.SIGKILL)
+    assert dev.process.wait(SECONDS) == 1
+    dev.expect("no node is left")

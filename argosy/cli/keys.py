@@ -223,10 +223,12 @@ def _list_rows(
 
 def _print_lines(lines: Iterable[str]) -> None:
     """Print lines as they are produced. A pipe receives UTF-8 regardless of the locale, so that nothing is lost."""
-    if sys.stdout.isatty():
-        sys.stdout.writelines(f"{line}\n" for line in lines)
-    else:
-        sys.stdout.buffer.writelines(f"{line}\n".encode() for line in lines)
+    on_terminal = sys.stdout.isatty()
+    for line in lines:
+        if on_terminal:
+            print(line)
+        else:
+            sys.stdout.buffer.write(f"{line}\n".encode())
     sys.stdout.flush()
 
 

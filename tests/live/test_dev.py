@@ -13,6 +13,7 @@ import pytest
 import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import child_pids
+from tests.argosy.cli.test_keys import run
 
 SECONDS = 90.0
 
@@ -76,7 +77,10 @@ def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start,
     first.expect("Node 1 was killed by SIGKILL; 2 nodes still running")
     with argosy.connect(addresses) as db:
         db["kept"] = "yes"
+    assert run("get", "kept", "--data", str(tmp_path / "data")).stdout == "yes"
+    assert "that node is not running" in run("scan", "--data", str(tmp_path / "data/node1"), status=1).stderr
     assert first.stop(signal.SIGINT) == 0
+    assert "`argosy dev --data" in run("put", "k", "v", "--data", str(tmp_path / "data"), status=1).stderr
     assert first.expect(r"node 2 \| .* stopped") and first.expect(r"node 3 \| .* stopped")
     assert not any(map(is_alive, pids))
 

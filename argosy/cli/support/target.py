@@ -1,14 +1,20 @@
 """The cluster or data directory that a command works on, and the ways to reach it."""
 
+import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 import argosy
 from argosy.api.sync import Database
-from argosy.node.base.errors import AddressError
+from argosy.node.base.errors import AddressError, DirectoryError
+from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.blocking import BlockingDriver
+from argosy.node.storage.disk.data_dir import has_peers
 from argosy.runtime import remote
+from argosy.runtime.attach import attach_connection, is_running
+from argosy.runtime.entry import MEMORY_PATH
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,14 +37,58 @@ class Target:
             with _advice_if_refused(), argosy.connect(self.address, tls_dir=self.tls_dir) as database:
                 yield database
             return
-        with argosy.open(self.data) as database:
+        directory = _node_directory(self.data)
+        if not create:
+            _require_database(directory)
+        # A private database cannot be shared. Any other is, so that commands can also attach to each other.
+        with argosy.open(directory, shared=directory != MEMORY_PATH) as database:
             yield database
 
     @contextmanager
     def open_connection(self) -> Iterator[tuple[remote.ClusterConnection, BlockingDriver]]:
         """Yield a connection for admin requests, and its driver. A data directory must have a running node."""
-        with _advice_if_refused(), remote.open_connection(self.address, self.tls_dir) as opened:
-            yield opened
+        if self.data is None:
+            with _advice_if_refused(), remote.open_connection(self.address, self.tls_dir) as opened:
+                yield opened
+            return
+        connection = attach_connection(_node_directory(self.data))
+        driver = BlockingDriver(connection)
+        try:
+            yield connection, driver
+        finally:
+            driver.close(connection.close)
+
+
+def _node_directory(path: str) -> str:
+    """Return `path`, or the directory of a running node if `path` is the --data of `argosy dev`.
+
+    Raises `DirectoryError` for a stopped cluster or a stopped member of one, which a command cannot run by itself.
+    """
+    root, shown = Path(path), escape_control_chars(path)
+    with suppress(OSError):  # Opening or attaching explains why the directory cannot be read.
+        if (root / "identity").exists():
+            if not is_running(root) and has_peers(root):
+                raise DirectoryError(
+                    f"{shown} belongs to a node of a cluster, and that node is not running; start it, or reach another "
+                    "node with --connect"
+                )
+        elif nodes := sorted(each.parent for each in root.glob("node[1-9]/identity")):
+            if running := next(filter(is_running, nodes), None):
+                return str(running)
+            raise DirectoryError(f"the cluster in {shown} is not running; start it with `argosy dev --data {shown}`")
+    return path
+
+
+def _require_database(path: str) -> None:
+    """Raise `DirectoryError` if opening the directory would create a database. Opening reports other problems."""
+    try:
+        is_empty = set(os.listdir(path)) <= {"lost+found"}
+    except OSError as error:
+        is_empty = isinstance(error, FileNotFoundError)
+    if is_empty:
+        raise DirectoryError(
+            f"there is no database in {escape_control_chars(path)}; check the path, or create one with `argosy put`"
+        )
 
 
 @contextmanager

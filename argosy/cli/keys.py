@@ -1,7 +1,7 @@
 """The commands `argosy get`, `put`, `delete` and `scan`.
 
 Arguments are validated before the database is opened, so that a mistake creates no data directory.
-`support/notation.py` defines how keys and values are written.
+`argosy/cli/support/notation.py` defines how keys and values are written.
 """
 
 import sys

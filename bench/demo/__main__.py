@@ -19,7 +19,7 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings
 NODES = 3
 CLUSTER_SETTINGS = ClusterSettings(replicas=3, split_bytes=512 << 10, dead_milliseconds=3_000)
 TARGET_RANGES = 8
-SETTLE_SECONDS_MAX = 40.0
+SETTLE_SECONDS_MAX = 180.0  # Replacing a node takes over 40 s on a busy machine.
 TRANSFER_SECONDS = 2.0
 
 

@@ -6,7 +6,7 @@ from argosy.bench.demo.accounts import CLIENTS, OPENING_BALANCE, TransferStats
 
 NEXT_STEPS = (
     ("argosy sql --data ./data", "Open a SQL shell on an embedded database."),
-    ("argosy bench kv", "Measure the write throughput of three nodes."),
+    ("argosy dev", "Run a cluster of three nodes in one terminal."),
     ("docs/getting-started.md", "Use the Python API and start your own cluster."),
 )
 
@@ -47,7 +47,7 @@ def summary_sections(result: DemoResult) -> list[tuple[str, list[str]]]:
         ("What happened", steps),
         ("Measured on this machine", _align(figures)),
         _verdict(result),
-        ("What to try next (`make demo` installs the argosy command in .venv/bin)", _align(NEXT_STEPS)),
+        ("What to try next (after `make demo`, the argosy command is in .venv/bin)", _align(NEXT_STEPS)),
     ]
 
 

@@ -78,8 +78,8 @@ def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start,
     with argosy.connect(addresses) as db:
         db["kept"] = "yes"
     assert run("get", "kept", "--data", str(tmp_path / "data")).stdout == "yes"
-    assert "that node is not running" in run("scan", "--data", str(tmp_path / "data/node1"), status=1).stderr
     assert first.stop(signal.SIGINT) == 0
+    assert "that node is not running" in run("scan", "--data", str(tmp_path / "data/node2"), status=1).stderr
     assert "`argosy dev --data" in run("put", "k", "v", "--data", str(tmp_path / "data"), status=1).stderr
     assert first.expect(r"node 2 \| .* stopped") and first.expect(r"node 3 \| .* stopped")
     assert not any(map(is_alive, pids))

@@ -39,7 +39,13 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "matplotlib": ("bench/suite/plots.py", "bench/suite/sections.py"),
     "pytest": ("argosy/plugin.py",),
     # sockets
-    "socket": ("node/transport/transport.py", "node/transport/sockets.py", "node/transport/local_socket.py", "bench/*"),
+    "socket": (
+        "node/transport/transport.py",
+        "node/transport/sockets.py",
+        "node/transport/local_socket.py",
+        "argosy/cli/dev/layout.py",
+        "bench/*",
+    ),
     "select": ("node/storage/state/writer_client.py", "bench/harness/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
     "ssl": ("node/transport/tls.py",),
@@ -54,6 +60,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/runtime/handles/*",
         "argosy/runtime/shared/standby.py",
         "argosy/dbapi/connection.py",
+        "argosy/cli/dev/node.py",
         SHELL,
         "bench/*",
     ),
@@ -66,7 +73,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "multiprocessing": (),
     "concurrent": (),
     "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "bench/*"),
-    "subprocess": ("node/base/child_process.py", SHELL, "bench/*"),
+    "subprocess": ("node/base/child_process.py", "argosy/cli/dev/supervisor.py", SHELL, "bench/*"),
     "signal": (
         "node/base/child_process.py",
         "node/storage/state/writer_process.py",

@@ -1,6 +1,10 @@
 """The SQL error class, the SQLSTATE codes in use, and hints for unsupported features."""
 
+import re
+
 from argosy.txn.protocol.errors import ArgosyError
+
+LINE_BREAK = re.compile(r"\r\n?|\n")
 
 SQLSTATE_NAMES = {
     "08006": "connection failure",
@@ -8,6 +12,7 @@ SQLSTATE_NAMES = {
     "21000": "cardinality violation",
     "22003": "value out of range",
     "22012": "division by zero",
+    "2201F": "invalid argument for power",
     "22023": "invalid parameter value",
     "22P02": "invalid text representation",
     "23502": "not-null violation",
@@ -126,6 +131,11 @@ UNSUPPORTED_HINTS["WINDOWS in SELECT"] = UNSUPPORTED_HINTS["WINDOW"]
 UNKNOWN_TABLE_HINT = "list the tables with SHOW TABLES; a name with upper-case letters needs double quotes"
 
 
+def count_line_breaks(text: str) -> int:
+    """Count the line breaks, each of which is LF, CRLF or CR."""
+    return text.count("\n") + text.count("\r") - text.count("\r\n")
+
+
 class SqlError(ArgosyError):
     """The failure of a statement. `state` is the SQLSTATE, and `offset` is the position in the text, if known."""
 
@@ -149,7 +159,7 @@ class SqlError(ArgosyError):
         if self.offset is None:
             return None
         before = self.text[: self.offset]
-        return before.count("\n") + 1, self.offset - (before.rfind("\n") + 1) + 1
+        return count_line_breaks(before) + 1, self.offset - max(before.rfind("\n"), before.rfind("\r"))
 
     def __str__(self) -> str:
         location = "" if self.position is None else " (line {}, column {})".format(*self.position)

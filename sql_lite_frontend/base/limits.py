@@ -25,6 +25,8 @@ PARAMETERS_MAX = 10_000
 OPERATOR_MEMORY_MAX = 256 << 20  # estimated bytes held by one sort, GROUP BY, DISTINCT or hash table
 STATEMENT_CACHE_SIZE = 512
 PLAN_CACHE_SIZE = 512
+LONG_STATEMENT_CHARS = 4_096
+LONG_STATEMENTS_CACHED = 32  # Of the statements and plans in a cache, only this many may be long.
 BATCH_ROWS = 1_024  # rows per batch, unless an operator passes on a whole scan page
 LOOKUP_KEYS = 256  # keys per batched lookup
 LOOKUP_SPANS = 64  # spans that a lookup join reads concurrently
@@ -42,15 +44,20 @@ CLOSE_BRACKETS = (")", "]", "}")
 UNARY_OPERATORS = ("-", "+", "~", "NOT")
 
 
+def statement_too_long() -> SqlError:
+    """Return the error for a statement that exceeds `STATEMENT_BYTES_MAX`."""
+    return SqlError(
+        "54000",
+        f"statement is longer than the limit of {STATEMENT_BYTES_MAX} bytes",
+        hint="pass large values as parameters, and load many rows with several INSERTs, executemany or .import",
+    )
+
+
 def check_text(text: str) -> None:
     """Raise 54000 if the text is too long, or 42601 if it cannot be encoded as UTF-8."""
     try:
         if len(text) > STATEMENT_BYTES_MAX or len(text.encode()) > STATEMENT_BYTES_MAX:
-            raise SqlError(
-                "54000",
-                f"statement is longer than the limit of {STATEMENT_BYTES_MAX} bytes",
-                hint="pass large values as parameters",
-            )
+            raise statement_too_long()
     except UnicodeEncodeError as error:
         raise SqlError("42601", "statement contains invalid UTF-8 or an unpaired surrogate", error.start) from None
 

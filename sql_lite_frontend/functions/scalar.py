@@ -100,10 +100,12 @@ def _checked_math(function: Callable[..., float]) -> Callable[..., float]:
 def _power(base: float, exponent: float) -> float:
     try:
         result = base**exponent
-    except (OverflowError, ZeroDivisionError):
+    except ZeroDivisionError:
+        raise SqlError("2201F", "cannot raise zero to a negative power") from None
+    except OverflowError:
         raise SqlError("22003", "value is out of range for REAL") from None
     if isinstance(result, complex):
-        raise SqlError("22003", "cannot raise a negative number to a fractional power")
+        raise SqlError("2201F", "cannot raise a negative number to a fractional power")
     return check_real(result)
 
 
@@ -214,6 +216,9 @@ FUNCTIONS["ceiling"] = FUNCTIONS["ceil"]
 FUNCTIONS["pow"] = FUNCTIONS["power"]
 FUNCTIONS["substring"] = FUNCTIONS["substr"]
 FUNCTIONS["char_length"] = [FUNCTIONS["length"][0]]
+# The parser generates calls of these functions for CAST to NUMERIC(p, s) and for INTERVAL. Users are not shown them.
+INTERNAL_FUNCTIONS = ("fit", "later")
+PUBLIC_FUNCTIONS = tuple(name for name in FUNCTIONS if name not in INTERNAL_FUNCTIONS)
 
 CONCAT = {TEXT: _concat, BLOB: lambda left, right: left + right}
 

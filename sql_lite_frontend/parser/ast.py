@@ -311,7 +311,7 @@ class Explain:
 
 @dataclass(frozen=True, slots=True)
 class Show:
-    """A SHOW statement. `subject` is `tables`, `nodes` or `ranges`; `table` restricts the ranges to one table."""
+    """A SHOW statement. `subject` is `tables`, `create table`, `nodes` or `ranges`; `table` restricts it to one."""
 
     subject: str
     table: TableName | None = None

@@ -12,10 +12,10 @@ sqlglot 28 or later is required. With version 27, every FROM clause is rejected.
 
 import re
 from difflib import get_close_matches
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import Any
 
-from argosy.sql.base.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
+from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
 from argosy.sql.parser import ast
 from argosy.sql.parser.ddl import parse_create, parse_drop
@@ -91,6 +91,19 @@ class Argosy(Dialect):
         # sqlglot would read `range < 5` as the start of a parameterized type.
         NESTED_TYPE_TOKENS: set[TokenType] = set()  # noqa: RUF012
         _backtracks = 0
+
+        def _match_texts(self: Any, texts: Any, advance: bool = True) -> Any:
+            """Match one of these keywords. sqlglot would also match a quoted name, such as `"concurrently"`."""
+            if self._curr is None or self._curr.token_type is TokenType.IDENTIFIER:
+                return None
+            return _BASE_PARSER._match_texts(self, texts, advance)
+
+        def _match_text_seq(self: Any, *texts: str, advance: bool = True) -> Any:
+            """Match a sequence of keywords. sqlglot would also match a quoted name, as in `CREATE TABLE "if"`."""
+            for token in self._tokens[self._index : self._index + len(texts)]:
+                if token.token_type is TokenType.IDENTIFIER:
+                    return None
+            return _BASE_PARSER._match_text_seq(self, *texts, advance=advance)
 
         def _parse_equality(self: Any) -> Any:
             """Parse comparisons, IS, ISNULL and NOTNULL from left to right: `a = b IS NULL` is `(a = b) IS NULL`."""
@@ -183,14 +196,16 @@ class Argosy(Dialect):
 
 
 _dialect = Argosy()
+_BASE_PARSER: Any = parser.Parser  # Its matching methods have no type annotations.
 _COMPARISONS = {**parser.Parser.EQUALITY, **parser.Parser.COMPARISON}
 _DISTINCT = {("DISTINCT", "FROM"): exp.NullSafeNEQ, ("NOT", "DISTINCT", "FROM"): exp.NullSafeEQ}
 _TYPE_OR_FUNCTION_TOKENS = {*parser.Parser.TYPE_TOKENS, *parser.Parser.FUNC_TOKENS} - {
     TokenType.VAR,
     TokenType.IDENTIFIER,
 }
+_QUOTED_TOKENS = (TokenType.STRING, TokenType.IDENTIFIER)
 _END = Token(TokenType.SEMICOLON, "")
-_TERMINATED_PREFIX = re.compile(r"""(?:'[^']*'|"[^"]*"|--[^\n]*|/\*.*?\*/|(?!/\*)[^'"])*""", re.DOTALL)
+_TERMINATED_PREFIX = re.compile(r"""(?:'[^']*'|"[^"]*"|--[^\r\n]*|/\*.*?\*/|(?!/\*)[^'"])*""", re.DOTALL)
 _NEEDS_OPERAND = {TokenType.COMMA, TokenType.GROUP_BY, TokenType.ON, TokenType.USING}
 _ENDS_OPERAND = {
     *(TokenType.COMMA, TokenType.R_PAREN, TokenType.SEMICOLON, TokenType.JOIN, TokenType.INNER, TokenType.CROSS),
@@ -230,6 +245,20 @@ def parse(text: str) -> ast.ParsedStatement:
         raise error.with_text(text) from None
 
 
+def strip_comments(text: str) -> str:
+    """Return the tokens of `text`, with a space for whatever separates two of them. Raises SqlError."""
+    parts, end = [], 0
+    for token in _tokenize(text):
+        parts.append(" " * (token.start > end) + text[token.start : token.end + 1])
+        end = token.end + 1
+    return "".join(parts)
+
+
+def _syntax_text(token: Token) -> str:
+    """Return the token's upper-case text, or nothing if it is quoted: the string `'('` is not a bracket."""
+    return "" if token.token_type in _QUOTED_TOKENS else token.text.upper()
+
+
 def _tokenize(text: str) -> list[Token]:
     check_text(text)
     try:
@@ -243,7 +272,7 @@ def _tokenize(text: str) -> list[Token]:
             location,
             "write '' for a single quote inside a string",
         ) from None
-    check_tokens((token.text.upper(), token.token_type in _TYPE_OR_FUNCTION_TOKENS, token.start) for token in tokens)
+    check_tokens((_syntax_text(token), token.token_type in _TYPE_OR_FUNCTION_TOKENS, token.start) for token in tokens)
     for token in tokens:
         followed_by_letter = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
         if followed_by_letter or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):
@@ -291,23 +320,31 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
 
 
 def _parse_show(tokens: list[Token], words: tuple[str, ...]) -> ast.Show:
+    if words[1:2] == ("CREATE",):
+        if len(words) != 4 or words[2] != "TABLE":
+            raise SqlError("42601", "expected SHOW CREATE TABLE name", tokens[-1].start)
+        return ast.Show("create table", _shown_table(tokens[3]))
     if len(words) == 1 or words[1] not in _SHOW_SUBJECTS:
-        raise SqlError("0A000", "only SHOW TABLES, SHOW NODES and SHOW RANGES are supported", tokens[-1].start)
+        message = "only SHOW TABLES, SHOW CREATE TABLE, SHOW NODES and SHOW RANGES are supported"
+        raise SqlError("0A000", message, tokens[-1].start)
     subject, rest = words[1].lower(), words[2:]
     if not rest:
         return ast.Show(subject)
     if subject != "ranges" or len(rest) != 3 or rest[:2] != ("FROM", "TABLE"):
         raise SqlError("42601", "expected SHOW TABLES, SHOW NODES or SHOW RANGES [FROM TABLE name]", tokens[2].start)
-    name_token = tokens[4]
-    table_name = name_token.text if name_token.token_type is TokenType.IDENTIFIER else name_token.text.lower()
-    return ast.Show(subject, ast.TableName(table_name, table_name, name_token.start))
+    return ast.Show(subject, _shown_table(tokens[4]))
+
+
+def _shown_table(token: Token) -> ast.TableName:
+    name = token.text if token.token_type is TokenType.IDENTIFIER else token.text.lower()
+    return ast.TableName(name, name, token.start)
 
 
 def _syntax_error(error: ParseError, text: str) -> SqlError:
     details = error.errors[0] if error.errors else {}
     description = str(details.get("description") or error).split(" for <class")[0].split(" but got ")[0].rstrip(".")
     line, column = int(details.get("line") or 1), int(details.get("col") or 1)
-    start = sum(len(each) + 1 for each in text.split("\n")[: line - 1])
+    start = max((each.end() for each in islice(LINE_BREAK.finditer(text), line - 1)), default=0)
     if description.startswith("Required keyword"):
         description = "incomplete clause or expression"
     word = str(details.get("highlight") or "")

@@ -328,7 +328,8 @@ def _unknown_function_error(name: str, args: tuple[Expression, ...], location: i
     types = ", ".join(str(each.type) for each in args)
     overloads = scalar.FUNCTIONS.get(name)
     if overloads is None:
-        suggestions = get_close_matches(name, (*scalar.FUNCTIONS, *AGGREGATES, *SPECIAL_FORMS), 1, SUGGESTION_CUTOFF)
+        known = (*scalar.PUBLIC_FUNCTIONS, *AGGREGATES, *SPECIAL_FORMS)
+        suggestions = get_close_matches(name, known, 1, SUGGESTION_CUTOFF)
         hint = f"did you mean {suggestions[0]}?" if suggestions else "list the functions with \\df in argosy sql"
         hint = UNSUPPORTED_HINTS.get(f"{name.upper()}()", hint)
         return SqlError("42883", f"function {name[:60]} does not exist", location, hint)

@@ -15,6 +15,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, conjoin, is_literal
 from argosy.sql.functions.aggregate import AGGREGATES, STRING_AGGREGATES, aggregate_type
+from argosy.sql.functions.scalar import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
@@ -79,7 +80,7 @@ def _output_name(output: ast.SelectItem, position: int) -> str:
     match output.expression:
         case ast.Column(_, name):
             return name
-        case ast.Call(name) if name[0].isalpha() and name not in ("and", "or", "not", "in", "neg"):
+        case ast.Call(name) if name[0].isalpha() and name not in ("and", "or", "not", "in", "neg", *INTERNAL_FUNCTIONS):
             return name
     return f"column{position + 1}"
 

@@ -4,13 +4,13 @@ Outside BEGIN, each statement is its own transaction, and a write is retried aft
 I/O return coroutines, which the caller runs.
 """
 
-from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.routing.router import Router
+from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.base.types import Type, TypeInfo
@@ -53,7 +53,7 @@ class SqlEngine:
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
         self.schemas = SchemaCache()
         self.rng = router.rng
-        self._statement_cache: OrderedDict[str, CachedStatement] = OrderedDict()
+        self._statement_cache = StatementCache()
 
     def session(self) -> "Session":
         """Create a session with no open transaction."""
@@ -61,14 +61,11 @@ class SqlEngine:
 
     def parse(self, text: str) -> CachedStatement:
         """Parse a statement, or return it from the cache. Raises SqlError."""
-        cached = self._statement_cache.get(text)
+        cached: CachedStatement | None = self._statement_cache.get(text)
         if cached is None:
             parsed = parse(text)
-            cached = self._statement_cache[text] = CachedStatement(
-                text, parsed.statement, parameter_spec(parsed.parameters)
-            )
-            if len(self._statement_cache) > STATEMENT_CACHE_SIZE:
-                self._statement_cache.popitem(last=False)
+            cached = CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters))
+            self._statement_cache.add(text, cached, text, STATEMENT_CACHE_SIZE)
         return cached
 
 

@@ -1,4 +1,4 @@
-"""SHOW TABLES, SHOW NODES and SHOW RANGES. Nodes and ranges are shown as last reported to the placement driver."""
+"""The SHOW statements. Nodes and ranges are shown as last reported to the placement driver."""
 
 from typing import Any
 
@@ -9,9 +9,10 @@ from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_ke
 from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.routing.router import Router
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
+from argosy.sql.statements.sql_text import create_statements
 from argosy.sql.storage.catalog import Schema, Table, all_tables
 from argosy.sql.storage.key_encoding import index_prefix, prefix_end, table_prefix
 from argosy.txn.client.transaction import KvTransaction
@@ -23,6 +24,7 @@ RANGES_PAGE_SIZE = 256
 TEXT, NUMBER = TypeInfo(Type.TEXT, False), TypeInfo(Type.INTEGER, False)
 SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
     "tables": {"table": TEXT},
+    "create table": {"table": TEXT, "statement": TEXT},
     "nodes": {
         "node": NUMBER,
         "address": TEXT,
@@ -54,14 +56,19 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
     if statement.subject == "nodes":
         reply = yield from _request(router, ListNodes())
         return [_node_row(each) for each in reply.nodes]
+    table = None
+    if statement.table is not None:
+        table = yield from schema.table(transaction, statement.table.name)
+        if table is None:
+            message = f"table {statement.table.name} does not exist"
+            raise SqlError("42P01", message, statement.table.location, UNKNOWN_TABLE_HINT)
+        if statement.subject == "create table":
+            return [(table.name, each) for each in create_statements(table)]
     tables = yield from all_tables(transaction)
     if statement.subject == "tables":
         return [(each.name,) for each in tables]
     start, end = MIN_KEY, MAX_KEY
-    if statement.table is not None:
-        table = yield from schema.table(transaction, statement.table.name)
-        if table is None:
-            raise SqlError("42P01", f"table {statement.table.name} does not exist", statement.table.location)
+    if table is not None:
         start, end = SQL_SPACE + table_prefix(table.id), SQL_SPACE + prefix_end(table_prefix(table.id))
     ranges = yield from _list_ranges(router, start, end)
     names = [pair for table in tables for pair in _prefix_names(table)]

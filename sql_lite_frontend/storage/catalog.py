@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import NAME_BYTES_MAX, PLAN_CACHE_SIZE
 from argosy.sql.base.types import Type
 from argosy.sql.storage.key_encoding import (
@@ -184,13 +185,11 @@ class Schema:
 
     version: bytes | None = None
     tables: dict[str, Table | None] = field(default_factory=dict)
-    plans: "OrderedDict[Any, Any]" = field(default_factory=OrderedDict)
+    plans: StatementCache = field(default_factory=StatementCache)
 
-    def cache_plan(self, key: Any, plan: T) -> T:
-        """Cache `plan` under `key` and return it, evicting the oldest plan if the cache is full."""
-        self.plans[key] = plan
-        if len(self.plans) > PLAN_CACHE_SIZE:
-            self.plans.popitem(last=False)
+    def cache_plan(self, key: tuple[str, Any], plan: T) -> T:
+        """Cache `plan` under its statement's text and parameter types, and return it."""
+        self.plans.add(key, plan, key[0], PLAN_CACHE_SIZE)
         return plan
 
     def table(self, transaction: KvTransaction, name: str) -> Coro[Table | None]:

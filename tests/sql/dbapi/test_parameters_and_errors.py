@@ -4,6 +4,7 @@ import pickle
 import subprocess
 import sys
 import threading
+import tracemalloc
 from contextlib import closing
 
 import pytest
@@ -337,3 +338,26 @@ def test_threads_share_a_database_through_separate_connections(connect, database
     for each in threads:
         each.join()
     assert count_rows(connect()) == 80
+
+
+def test_oversized_statement_is_refused_without_being_copied(connect):
+    connection, text = connect(), "INSERT INTO t VALUES " + "(1, 'a'), " * 1_000_000
+    tracemalloc.start()
+    try:
+        with pytest.raises(dbapi.OperationalError, match="longer than the limit"):
+            connection.execute(text)
+        assert tracemalloc.get_traced_memory()[1] < len(text) / 10
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize(("arguments", "message"), [("0, -1", "zero to a negative"), ("-8, 0.5", "fractional power")])
+def test_undefined_power_is_not_reported_as_an_overflow(connect, arguments, message):
+    with pytest.raises(dbapi.DataError, match=message) as caught:
+        connect().execute(f"SELECT power({arguments})")
+    assert caught.value.sqlstate == "2201F"
+
+
+def test_result_columns_are_not_named_after_internal_functions(connect):
+    cursor = connect().execute("SELECT DATE '2024-01-01' + INTERVAL '1 day', CAST(1 AS NUMERIC(3, 1))")
+    assert [each[0] for each in cursor.description] == ["column1", "column2"]

@@ -5,8 +5,8 @@ The shell is imported late, because it needs the optional `sql` dependencies.
 
 import sys
 from collections.abc import Iterable, Iterator, Sequence
-from io import StringIO, TextIOWrapper
-from typing import TYPE_CHECKING, Any
+from io import TextIOWrapper
+from typing import TYPE_CHECKING, Any, TextIO
 
 import click
 
@@ -18,7 +18,7 @@ from argosy.node.base.clock import Clock
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
 
-Source = tuple[Iterable[str], str]  # A script's lines, and its name for error messages.
+Source = tuple[TextIO | str, str]  # A script, and its name for error messages.
 EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
 
 
@@ -78,6 +78,7 @@ def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> 
     target = data if data is not None else address
     with argosy.open(data) if data is not None else argosy.connect(address, tls_dir=tls_dir) as database:
         shell = _make_shell(database, options["mode"])
+        _describe_connection(shell, target, data is not None, tls_dir)
         if not sources and shell.screen.interactive:
             _run_interactive(shell, target)
             return
@@ -85,6 +86,12 @@ def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> 
         shell.close()
     if not ok:
         sys.exit(EXIT_INTERRUPTED if shell.canceller.interrupts else 1)
+
+
+def _describe_connection(shell: "Shell", target: str, is_embedded: bool, tls_dir: str | None) -> None:
+    from argosy.sql.shell.shell import ConnectionInfo
+
+    shell.connection = ConnectionInfo(target, is_embedded, tls_dir)
 
 
 def _run_interactive(shell: "Shell", target: str) -> None:
@@ -100,7 +107,7 @@ def _script_sources(order: Sequence[str], command: Sequence[str], file: Sequence
     commands, files = iter(command), iter(file)
     for name in order:
         if name == "command":
-            yield StringIO(next(commands)), ""
+            yield next(commands), ""
         elif name == "file":
             stream = next(files)
             yield _reconfigure_utf8(stream), stream.name
@@ -110,7 +117,7 @@ def _reconfigure_utf8(script: Any) -> Any:
     """Make an unread stream decode UTF-8 regardless of the locale, and skip a byte order mark."""
     if isinstance(script, TextIOWrapper):
         # Newline translation is off, because it would change line breaks inside string literals.
-        script.reconfigure(encoding="utf-8-sig", errors="strict", newline="\n")
+        script.reconfigure(encoding="utf-8-sig", errors="strict", newline="")
     return script
 
 

@@ -5,9 +5,11 @@
     script.py         statements from a file, a pipe or an option
     shell.py          `Shell`, which runs one statement or command and prints its result or error
     meta_commands.py  the commands that start with a backslash or a dot
-    describe.py       the commands that list tables, indexes and functions
+    describe.py       the commands that describe the connection, tables, indexes and functions
+    editor.py         the external editor of `\\e`
     cancellation.py   Ctrl-C handling
     catalog_cache.py  cached table descriptors
+    dump/             `.dump`; imports none of the modules above
     transfer/         `.import` and `.export`; imports none of the modules above
     console/          text input and output; imports nothing else from the shell
 

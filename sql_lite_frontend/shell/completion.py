@@ -11,7 +11,7 @@ from prompt_toolkit.completion import CompleteEvent, Completer, Completion, Path
 from prompt_toolkit.document import Document
 
 from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.scalar import FUNCTIONS
+from argosy.sql.functions.scalar import PUBLIC_FUNCTIONS
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.formats import FORMATTERS
 from argosy.sql.shell.console.splitter import is_command
@@ -19,7 +19,8 @@ from argosy.sql.shell.meta_commands import COMMANDS
 from argosy.sql.shell.transfer.exporter import OVERWRITE
 from argosy.sql.storage.catalog import Table
 
-FILE_COMMANDS = ("\\i", ".import", ".export")
+FILE_COMMANDS = ("\\i", "\\o", ".import", ".export")
+TABLE_COMMANDS = (".tables", ".schema", ".dump", "\\copy")
 IMPORT_OPTIONS = ("PRIMARY KEY (", "NULL '", "FROM LINE ")
 WORD = re.compile(r"(?:([^\W\d]\w*)\.)?([^\W\d]\w*)?$")
 KEYWORDS = re.findall(
@@ -56,6 +57,8 @@ class SqlCompleter(Completer):
             yield from _complete_prefix(rest, FORMATTERS)
         elif name == "\\d":
             yield from _complete_prefix(rest, self._catalog.tables)
+        elif name in TABLE_COMMANDS:
+            yield from _complete_prefix(rest.rpartition(" ")[2], self._catalog.tables)
         elif name == ".import":
             yield from _complete_prefix(rest.rpartition(" ")[2], (*self._catalog.tables, *IMPORT_OPTIONS))
         elif name == ".export":
@@ -85,7 +88,7 @@ class SqlCompleter(Completer):
         yield from (column.name for each in tables if each.name in mentioned for column in each.columns)
         yield from (each.name for each in tables)
         yield from keywords
-        yield from sorted((*AGGREGATES, *FUNCTIONS))
+        yield from sorted((*AGGREGATES, *PUBLIC_FUNCTIONS))
         yield from (column.name for each in tables if each.name not in mentioned for column in each.columns)
 
 

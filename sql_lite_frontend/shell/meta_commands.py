@@ -1,21 +1,26 @@
 """The shell's meta-commands, each of which is one line that starts with `\\` or `.`.
 
 This module holds the command table, the help and the small commands. The larger ones are in
-`sql_lite_frontend/shell/describe.py` and `sql_lite_frontend/shell/transfer/`.
+`sql_lite_frontend/shell/describe.py`, `sql_lite_frontend/shell/dump/` and `sql_lite_frontend/shell/transfer/`.
 """
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from difflib import get_close_matches
 from pathlib import Path
 from shutil import get_terminal_size
 from textwrap import wrap
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TextIO
 
+from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.shell import describe, script
 from argosy.sql.shell.console.arguments import split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import FORMATTERS
+from argosy.sql.shell.console.splitter import is_complete
+from argosy.sql.shell.dump.command import dump_tables
+from argosy.sql.shell.editor import edit_text
 from argosy.sql.shell.transfer import exporter, importer
 
 if TYPE_CHECKING:
@@ -25,9 +30,9 @@ SCRIPT_DEPTH_MAX = 8  # The maximum nesting of included scripts.
 USAGE_WIDTH = 42
 # Commands of psql and sqlite3, and their equivalents here.
 FOREIGN_COMMANDS = {
-    ".tables": "\\dt",
     ".indexes": "\\di",
-    ".schema": "\\d TABLE",
+    ".output": "\\o FILE",
+    ".databases": "\\l",
     ".read": "\\i FILE",
     ".timer": "\\timing",
     ".help": "\\?",
@@ -36,8 +41,8 @@ FOREIGN_COMMANDS = {
     "\\copy": ".import or .export",
     "\\dt+": "\\dt",
     "\\d+": "\\d",
-    "\\l": "\\dt",
 }
+COMMAND_NAME = re.compile(r"[^\s(]*")
 TOGGLE_VALUES = {"": None, "on": True, "off": False}
 
 
@@ -52,7 +57,9 @@ class MetaCommand:
 
 def run_command(shell: "Shell", line: str) -> None:
     """Run the command in `line`. Raises `ShellError`, `ArgosyError` or `OSError` if it fails."""
-    name, _, rest = line.rstrip("; \t").partition(" ")
+    line = line.rstrip("; \t\r\n")
+    name = COMMAND_NAME.findall(line)[0]
+    rest = line[len(name) :]
     command = COMMANDS.get(name)
     if command is None:
         raise ShellError(f"unknown command {name}", _suggest_command(name))
@@ -75,7 +82,7 @@ def _quit(shell: "Shell", _: str) -> None:
 def _help(shell: "Shell", _: str) -> None:
     lines = [f"  {f'{name} {each.usage}':<{USAGE_WIDTH}}  {each.help}" for name, each in COMMANDS.items()]
     width = get_terminal_size().columns  # The pager does not wrap long lines.
-    shell.screen.show(
+    shell.screen.page(
         f"{part}\n"
         for line in (HELP_HEADER, *lines, *HELP_FOOTER.splitlines())
         for part in wrap(line, width, subsequent_indent=" " * (USAGE_WIDTH + 4 if line in lines else 4))
@@ -91,6 +98,39 @@ def _expanded(shell: "Shell", argument: str) -> None:
     on = _parse_toggle(argument, shell.mode == "line")
     shell.set_mode("line" if on else shell.unexpanded_mode)
     shell.screen.print_status(f"output format is {shell.mode}")
+
+
+def _headers(shell: "Shell", argument: str) -> None:
+    if not argument:
+        raise ShellError(".headers needs on or off")
+    shell.headers = _parse_toggle(argument.lower(), False)
+    shell.screen.print_status(f"headers are {'on' if shell.headers else 'off'} in the tabs and csv formats")
+
+
+def _output(shell: "Shell", argument: str) -> None:
+    name, rest = split_word(argument)
+    if argument.startswith("|"):
+        raise ShellError("\\o cannot write to a program", "write to a file, or pipe the output of argosy sql")
+    if rest:
+        raise ShellError("\\o takes one file name", "put a name that contains spaces in quotes")
+    shell.screen.redirect(Path(name).expanduser() if name else None)
+    shell.screen.print_status(escape_control_chars(f"results go to {name or 'standard output'}"))
+
+
+def _edit(shell: "Shell", _: str) -> None:
+    """Edit the draft, or else the last statement, and run the result. At a prompt, unfinished text is the new draft."""
+    text = shell.draft or shell.last_statement
+    if text and not shell.draft:
+        text += ";" if is_complete(f"{text};") else "\n;"
+    edited = edit_text(f"{text}\n" if text else "", shell.screen.interactive).rstrip()
+    shell.canceller.interrupts = 0  # A Ctrl-C in the editor was meant for the editor.
+    if edited == text:  # Leaving the editor without saving must not repeat a write.
+        shell.screen.print_status("nothing was changed, so nothing was run")
+    elif shell.draft is not None and not is_complete(edited):
+        shell.draft = edited
+    else:
+        shell.draft = shell.draft and ""
+        _run_nested(shell, edited, "")
 
 
 def _parse_toggle(argument: str, current: bool) -> bool:
@@ -123,18 +163,27 @@ def _export(shell: "Shell", argument: str) -> None:
     exporter.export_rows(shell.transfer_context(), argument)
 
 
+def _dump(shell: "Shell", argument: str) -> None:
+    dump_tables(shell.transfer_context(), argument)
+
+
 def _include(shell: "Shell", argument: str) -> None:
     name, rest = split_word(argument)
     if not name or rest:
         raise ShellError("\\i takes exactly one file name")
+    try:
+        with Path(name).expanduser().open(encoding="utf-8-sig", newline="") as stream:
+            _run_nested(shell, stream, name)
+    except UnicodeDecodeError as error:
+        raise ShellError(f"{name} is not valid UTF-8: {error}") from None
+
+
+def _run_nested(shell: "Shell", text: TextIO | str, source: str) -> None:
     if shell.script_depth >= SCRIPT_DEPTH_MAX:
         raise ShellError(f"scripts are nested more than {SCRIPT_DEPTH_MAX} levels deep")
     shell.script_depth += 1
     try:
-        with Path(name).expanduser().open(encoding="utf-8-sig", newline="\n") as lines:
-            succeeded = script.run_script(shell, lines, name)
-    except UnicodeDecodeError as error:
-        raise ShellError(f"{name} is not valid UTF-8: {error}") from None
+        succeeded = script.run_script(shell, text, source)
     finally:
         shell.script_depth -= 1
     if not succeeded:
@@ -157,14 +206,22 @@ Ctrl-C cancels a statement, and Ctrl-D exits. FILE and TABLE can be quoted.
 COMMANDS: dict[str, MetaCommand] = {
     "\\d": MetaCommand("[TABLE]", "list the tables, or describe one table", describe.describe),
     "\\dt": MetaCommand("", "list the tables", describe.list_tables),
+    ".tables": MetaCommand("[PATTERN]", "list the table names that match a LIKE pattern", describe.list_table_names),
+    ".schema": MetaCommand("[TABLE …]", "show the CREATE statements of tables", describe.show_schema),
+    ".dump": MetaCommand("[TABLE …]", "write tables and their rows as a SQL script", _dump),
     "\\di": MetaCommand("", "list the indexes", describe.list_indexes),
     "\\df": MetaCommand("", "list the functions", describe.list_functions),
     ".import": MetaCommand(importer.USAGE, "load a file into a table", _import),
     ".export": MetaCommand(exporter.USAGE, "write a table or a query's result to a file", _export),
     "\\nodes": MetaCommand("", "list the nodes", _nodes),
+    "\\l": MetaCommand("", "list the database and its tables", describe.list_databases),
+    "\\conninfo": MetaCommand("", "show the data directory or the cluster's address", describe.show_connection),
     "\\ranges": MetaCommand("[TABLE]", "list the ranges of the cluster or of a table", _ranges),
     ".mode": MetaCommand(f"[{'|'.join(FORMATTERS)}]", "show or set the output format", _mode),
     "\\x": MetaCommand("[on|off]", "toggle one line per value", _expanded),
+    ".headers": MetaCommand("on|off", "show or hide the column names in tabs and csv", _headers),
+    "\\o": MetaCommand("[FILE]", "write results to a file, or to standard output again", _output),
+    "\\e": MetaCommand("", "edit the current or last statement, and run it", _edit),
     "\\timing": MetaCommand("[on|off]", "toggle the display of each statement's duration", _timing),
     "\\i": MetaCommand("FILE", "run a script up to its first error", _include),
     "\\?": MetaCommand("", "show this help", _help),

@@ -6,11 +6,10 @@ the input, and Ctrl-D on an empty line exits.
 
 import os
 from collections.abc import Sequence
-from io import StringIO
 from pathlib import Path
 from typing import Any
 
-from argosy.sql.shell.console.splitter import Statement, is_complete, split_statements
+from argosy.sql.shell.console.splitter import Statement, is_complete, read_lines, split_statements, unfinished_before
 from argosy.sql.shell.shell import Shell
 
 try:
@@ -30,6 +29,7 @@ except ImportError as error:
 
 HISTORY_PATH = "argosy/sql-history"  # Relative to $XDG_STATE_HOME.
 HISTORY_MODE = 0o600
+EDIT_COMMAND = "\\e"  # The only command that may follow an unfinished statement.
 COMMAND_ALIASES = {"quit": "\\q", "exit": "\\q", "help": "\\?"}  # Plain words that other shells accept too.
 
 
@@ -51,13 +51,15 @@ def run(shell: Shell, welcome: str, **prompt_options: Any) -> None:
     while not shell.quit_requested:
         with shell.canceller.catch_interrupts():
             shell.catalog.refresh()
+        draft, shell.draft = shell.draft or "", ""
         try:
-            text = session.prompt(f"{_transaction_marker(shell)}=> ")
+            text = session.prompt(f"{_transaction_marker(shell)}=> ", default=draft)
         except KeyboardInterrupt:
             continue
         except EOFError:
             break
-        _run_statements(shell, split_input(text))
+        shell.draft = unfinished_before(text, EDIT_COMMAND) or ""
+        _run_statements(shell, split_input(EDIT_COMMAND if shell.draft else text))
     shell.close()
 
 
@@ -74,7 +76,7 @@ def _run_statements(shell: Shell, batch: Sequence[Statement]) -> None:
 
 def split_input(text: str) -> Sequence[Statement]:
     """Split typed or pasted text into statements and commands. The last statement needs no terminator."""
-    return list(split_statements(StringIO(_resolve_alias(text) or text)))
+    return list(split_statements(read_lines(_resolve_alias(text) or text)))
 
 
 def _resolve_alias(text: str) -> str:
@@ -119,7 +121,7 @@ def _key_bindings() -> KeyBindings:
     @Condition
     def complete() -> bool:
         text = get_app().current_buffer.text
-        return not text.strip() or bool(_resolve_alias(text)) or is_complete(text)
+        return is_complete(text) or bool(_resolve_alias(text) or unfinished_before(text, EDIT_COMMAND))
 
     @keys.add("enter", filter=complete)
     def _(event: KeyPressEvent) -> None:

@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain, islice
 from typing import Any
 
 from argosy.node.base.clock import Clock
@@ -32,14 +34,26 @@ CANCELLED_DDL_HINTS = {
 }
 
 
+@dataclass(frozen=True, slots=True)
+class ConnectionInfo:
+    """The data directory or the addresses that the user gave, and the directory of the client certificate."""
+
+    target: str = ""
+    is_embedded: bool = True
+    tls_dir: str | None = None
+
+
 class Shell:
     """A SQL session together with the user's settings and output streams.
 
     Cancelling a statement marks the open transaction as failed, so that only ROLLBACK ends it. `unexpanded_mode` is the
-    last output format other than `line`, which `\\x` returns to.
+    last output format other than `line`, which `\\x` returns to. `headers` is None until `.headers` overrides the
+    default of each format. `draft` is the unfinished input that `\\e` takes from the prompt and gives back to it; it is
+    None if there is no prompt.
     """
 
     def __init__(self, engine: SqlEngine, runner: Runner, screen: Screen, mode: str = "") -> None:
+        self.connection = ConnectionInfo()
         self.engine = engine
         self.session = engine.session()
         self.screen = screen
@@ -48,7 +62,10 @@ class Shell:
         self.catalog = CatalogCache(engine, self.canceller.run)
         self.mode = self.unexpanded_mode = "table" if screen.is_terminal else "tabs"
         self.set_mode(mode or self.mode)
+        self.headers: bool | None = None
         self.timing = False
+        self.last_statement = ""
+        self.draft: str | None = None
         self.script_depth = 0
         self.quit_requested = False
 
@@ -76,7 +93,8 @@ class Shell:
             self.unexpanded_mode = mode
 
     def close(self) -> None:
-        """Warn if a transaction is still open. Its writes are discarded with the session."""
+        """Close the output file, and warn if a transaction is still open. Its writes are discarded with the session."""
+        self.screen.redirect(None)
         if self.session.transaction is not None:
             self.screen.write_error("The open transaction was rolled back because it was not committed.\n")
 
@@ -88,9 +106,12 @@ class Shell:
         started = self.clock.now()
         try:
             with self.canceller.catch_interrupts():
+                if statement.error is not None:
+                    raise statement.error
                 if is_command(statement.text):
                     meta_commands.run_command(self, statement.text)
                 else:
+                    self.last_statement = statement.text
                     self.execute(statement.text)
         except (NodeError, BrokenPipeError):
             raise
@@ -141,8 +162,12 @@ class Shell:
                 yield rows
 
         def chunks() -> Iterator[str]:
-            yield from FORMATTERS[self.mode](columns, counted(), self.screen.is_terminal)
-            if self.mode in MODES_WITH_ROW_COUNT and self.screen.is_terminal:
+            terminal = self.screen.shows_on_terminal
+            header: list[Rows] = [[tuple(columns)]] if self.mode == "tabs" and self.headers else []
+            text = FORMATTERS[self.mode](columns, chain(header, counted()), terminal)
+            # The first chunk of CSV is its header.
+            yield from islice(text, 1, None) if self.mode == "csv" and self.headers is False else text
+            if self.mode in MODES_WITH_ROW_COUNT and terminal:
                 yield f"({format_row_count(count)})\n"
 
         self.screen.show(chunks())

@@ -6,7 +6,7 @@ A SQL error is printed as its SQLSTATE and message, the source line with a caret
 from rich.cells import cell_len
 
 from argosy.node.base.terminal import escape_control_chars
-from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
+from argosy.sql.base.errors import LINE_BREAK, SQLSTATE_NAMES, SqlError
 from argosy.sql.shell.console.splitter import is_command
 
 CONTEXT_CHARS_MAX = 100  # The maximum number of characters shown of the source line.
@@ -39,7 +39,7 @@ def format_error(error: Exception, source: str = "", first_line: int = 1) -> str
     )
     hint = error.hint
     if position is not None:
-        text = error.text.split("\n")[position[0] - 1]
+        text = LINE_BREAK.split(error.text)[position[0] - 1]
         output += _format_caret(text, position[1] - 1, f"LINE {line}: ")
         if error.state == "42601" and is_command(text.strip()):
             hint = "a command cannot be inside a statement; end the statement with ; or discard it with Ctrl-C"

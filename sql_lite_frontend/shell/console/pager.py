@@ -7,9 +7,13 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
 from typing import TextIO
 
 from rich.cells import cell_len
+
+from argosy.node.base.terminal import escape_control_chars
 
 ANSI_STYLE = re.compile(r"\x1b\[[0-9;]*m")
 DEFAULT_PAGER = "less"
@@ -20,7 +24,7 @@ class Screen:
     """The shell's standard output and standard error.
 
     `is_terminal` is true if the output is a terminal, and `interactive` if the input is one too. Only interactive
-    output is paged.
+    output is paged. `_file` receives the results in place of standard output, after `\\o FILE`.
     """
 
     def __init__(self, out: TextIO | None = None, err: TextIO | None = None, interactive: bool | None = None) -> None:
@@ -28,6 +32,19 @@ class Screen:
         self.err = err or sys.stderr
         self.is_terminal = self.out.isatty()
         self.interactive = self.is_terminal and sys.stdin.isatty() if interactive is None else interactive
+        self._file: TextIO | None = None
+
+    @property
+    def shows_on_terminal(self) -> bool:
+        """Whether the text that is passed to `show` reaches a terminal."""
+        return self.is_terminal if self._file is None else self._file.isatty()
+
+    def redirect(self, path: Path | None) -> None:
+        """Send results to a file, which is emptied, or to standard output again. On `OSError`, nothing changes."""
+        previous, self._file = self._file, None if path is None else path.open("w", encoding="utf-8", newline="")
+        if previous is not None:
+            with suppress(OSError):  # `show` flushes, so it has already raised any write error.
+                previous.close()
 
     def print_status(self, text: str) -> None:
         """Print a status line on standard output, unless that is a pipe or a file."""
@@ -40,7 +57,27 @@ class Screen:
         self.err.write(text)
         self.err.flush()
 
+    def warn(self, message: str) -> None:
+        """Write a warning to standard error."""
+        self.write_error(f"WARNING: {escape_control_chars(message)}\n")
+
+    def show_script(self, chunks: Iterable[str]) -> None:
+        """Write lines of SQL. Control characters are escaped on a terminal only, so that a saved script is exact."""
+        if self.shows_on_terminal:
+            chunks = ("\n".join(map(escape_control_chars, chunk.split("\n"))) for chunk in chunks)
+        self.show(chunks)
+
     def show(self, chunks: Iterable[str]) -> None:
+        """Write a result to the file that `redirect` has opened, or else to standard output."""
+        if self._file is None:
+            self.page(chunks)
+            return
+        try:
+            self._file.writelines(chunks)
+        finally:
+            self._file.flush()
+
+    def page(self, chunks: Iterable[str]) -> None:
         """Write text to the output, switching to a pager if it outgrows the terminal. Stops when the pager exits."""
         if not (self.is_terminal and self.interactive):
             for chunk in chunks:

@@ -1,125 +1,243 @@
 """Splitting of input lines into statements and meta-commands.
 
-A statement ends with `;` or `\\g` outside quotes and comments. The rules for quotes and comments must match those of
-`sql_lite_frontend/parser/parser.py`. Each character is scanned once, so the cost is linear even for a statement of many
-lines.
+A statement ends with `;` or `\\g` outside quotes and comments. A line ends with LF, CRLF or CR, and line ends are never
+translated, so a string literal keeps its bytes. The rules for quotes and comments must match those of
+`sql_lite_frontend/parser/parser.py`.
+
+Each character is scanned once, and memory is bounded by the limit on a statement. A longer statement is refused as soon
+as it passes the limit. Its remainder is still scanned, but not kept, so that no text inside its quotes is ever taken
+for a statement or a command.
 """
 
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from io import StringIO
+from typing import TextIO
 
-TOKEN_PATTERN = re.compile(r"['\"]|--[^\n]*|/\*|;|\\g(?!\w)")
+from argosy.sql.base.errors import SqlError, count_line_breaks
+from argosy.sql.base.limits import STATEMENT_BYTES_MAX, statement_too_long
+
+TOKEN_PATTERN = re.compile(r"['\"]|--|/\*|;|\\g(?!\w)")
 COMMAND_PATTERN = re.compile(r"\\\S|\.[a-z]")
 COMMENT_DELIMITER = re.compile(r"/\*|\*/")
+LINE_ENDS = ("\n", "\r")
+BYTE_ORDER_MARK = "\ufeff"
+PIECE_CHARS = STATEMENT_BYTES_MAX + 16  # A longer line is read in pieces, the first of which exceeds the limit.
+LOOKAHEAD_CHARS = 2  # A token is recognized by at most this many characters after its first.
+# The first and last line of a dump. A script that has the first but not the last was cut short.
+DUMP_START = "-- Argosy SQL dump"
+DUMP_END = "-- End of Argosy SQL dump"
 
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """A statement without its terminator, or a command, and the number of its first line."""
+    """A statement without its terminator, or a command, and the number of its first line.
+
+    If `error` is set, the input cannot be run and `text` is empty.
+    """
 
     text: str
     line: int
+    error: SqlError | None = None
 
 
 class StatementSplitter:
-    """An incremental splitter that is fed one line at a time, including the line break.
+    """An incremental splitter that is fed one line at a time, including the line break, or a long line in pieces.
 
-    `_open_delimiter` is the open quote character, `*` inside a block comment, and otherwise empty. `_comment_depth`
-    counts nested block comments. `_has_content` is true if there has been anything but whitespace and comments since
-    the last statement.
+    - `_open_delimiter` is the open quote character, `*` inside a block comment, `-` inside a line comment, and
+      otherwise empty. `_comment_depth` counts nested block comments.
+    - `_has_content` is true if there has been anything but whitespace and comments since the last statement.
+    - `_refused` is true while the remainder of an oversized statement is skipped, and `_in_long_command` while that
+      of an oversized command is.
+    - `_unscanned` is the end of the last piece, which may be the start of a token.
+    - `_last_char` is the last character that was fed.
     """
 
     def __init__(self) -> None:
         self._parts: list[str] = []
-        self._open_delimiter = ""
-        self._comment_depth = 0
-        self._has_content = False
+        self._size = self._comment_depth = 0
+        self._open_delimiter = self._unscanned = ""
+        self._last_char = "\n"
+        self._has_content = self._refused = self._in_long_command = self._in_dump = False
         self._line = self._first_line = 1
 
     @property
     def is_idle(self) -> bool:
         """Whether no statement or block comment is in progress."""
-        return not self._has_content and not self._open_delimiter
+        return not self._has_content and self._open_delimiter in ("", "-")
+
+    @property
+    def is_in_quotes_or_comment(self) -> bool:
+        """Whether the input so far ends inside a string, a quoted name or a comment."""
+        return bool(self._open_delimiter)
 
     def feed(self, line: str) -> list[Statement]:
         """Return the statements that end in this line, or the line itself if it is a command between statements."""
-        if self.is_idle and is_command(line.strip()):
-            self._parts.clear()
-            self._line += 1
-            return [Statement(line.strip(), self._line - 1)]
+        previous, self._last_char = self._last_char, line[-1:]
+        if previous == "\r" and line == "\n":  # The end of a piece has separated CR from LF.
+            return self._keep(line)
+        if self._in_long_command:
+            self._line += line.endswith(LINE_ENDS)
+            self._in_long_command = _is_piece(line)
+            return []
         statements: list[Statement] = []
-        position = start = 0
-        while position < len(line):
-            if self._open_delimiter:
-                position = self._skip_delimited(line, position)
-                continue
-            match = TOKEN_PATTERN.search(line, position)
-            if line[position : match.start() if match else None].strip():
-                self._mark_content()
-            if match is None:
-                break
-            position = match.end()
-            token = match[0]
-            if token in (";", "\\g"):
-                self._parts.append(line[start : match.start()])
-                statements += self._end_statement()
-                start = position
-            elif token == "/*":
-                self._open_delimiter, self._comment_depth = "*", 1
-            elif token in ("'", '"'):
-                self._open_delimiter = token
-                self._mark_content()
-        self._parts.append(line[start:])
-        self._line += line.count("\n")
+        if self.is_idle and previous in LINE_ENDS:
+            line = line.removeprefix(BYTE_ORDER_MARK)  # Concatenated files have one at the start of each.
+            if is_command(line.strip()):
+                return [self._take_command(line)]
+            statements += self._track_dump(line.rstrip())
+        statements += self._scan(self._unscanned + line, _is_piece(line))
+        if line.endswith(LINE_ENDS):
+            self._line += 1
+            if self._open_delimiter == "-":
+                self._open_delimiter = ""
         return statements
 
     def flush(self) -> list[Statement]:
-        """Return the unterminated last statement, if there is one."""
-        return self._end_statement()
+        """Return the unterminated last statement, if there is one, or an error if a dump has no end."""
+        if self._in_dump:  # The last statement may have been cut anywhere, so it must not run.
+            return [self._incomplete_dump()]
+        return self._scan(self._unscanned, is_piece=False) + self._end_statement()
+
+    def _take_command(self, line: str) -> Statement:
+        number = self._line
+        self._end_statement()
+        self._line += line.endswith(LINE_ENDS)
+        self._in_long_command = _is_piece(line)
+        if len(line) > STATEMENT_BYTES_MAX:
+            return Statement("", number, statement_too_long())
+        return Statement(line.strip(), number)
+
+    def _track_dump(self, line: str) -> list[Statement]:
+        """Note the start or end of a dump. Returns an error if a dump starts before the previous one has ended."""
+        if line not in (DUMP_START, DUMP_END):
+            return []
+        was_in_dump, self._in_dump = self._in_dump, line == DUMP_START
+        return [self._incomplete_dump()] if was_in_dump and self._in_dump else []
+
+    def _incomplete_dump(self) -> Statement:
+        message = f"the dump is incomplete: its last line, {DUMP_END!r}, is missing"
+        hint = "only a part of the data was loaded; drop the loaded tables and make a new dump"
+        return Statement("", self._line, SqlError("42601", message, hint=hint))
+
+    def _scan(self, text: str, is_piece: bool) -> list[Statement]:
+        """Scan a line. If it continues in another piece, leave the characters that need lookahead for that one."""
+        statements: list[Statement] = []
+        end = len(text) - LOOKAHEAD_CHARS if is_piece else len(text)
+        position = start = 0
+        while position < end:
+            if self._open_delimiter:
+                position = self._skip_delimited(text, position, end)
+                continue
+            match = TOKEN_PATTERN.search(text, position)
+            token_start = min(match.start(), end) if match else end
+            if not self._has_content and text[position:token_start].strip():
+                self._mark_content()
+            if match is None or token_start == end:
+                position = end
+                break
+            position, token = match.end(), match[0]
+            if token in (";", "\\g"):
+                statements += self._keep(text[start:token_start]) + self._end_statement()
+                start = position
+            elif token == "/*":
+                self._open_delimiter, self._comment_depth = "*", 1
+            elif token == "--":
+                self._open_delimiter = "-"
+            else:
+                self._open_delimiter = token
+                self._mark_content()
+        self._unscanned = text[position:]
+        return statements + self._keep(text[start:position])
+
+    def _keep(self, text: str) -> list[Statement]:
+        """Add text to the current statement. Returns an error if that takes the statement over the limit."""
+        if self._refused:
+            return []
+        self._parts.append(text)
+        self._size += len(text)
+        if self._size <= STATEMENT_BYTES_MAX:
+            return []
+        self._parts.clear()
+        self._size = 0
+        if self._has_content:
+            self._refused = True
+            return [Statement("", self._first_line, statement_too_long())]
+        # Only comments were dropped. Reopen the one that is still in progress.
+        in_line_comment = self._open_delimiter == "-" and not text.endswith(LINE_ENDS)
+        self._parts.append("--" if in_line_comment else "/* " * self._comment_depth)
+        return []
 
     def _mark_content(self) -> None:
         if not self._has_content:
-            self._has_content, self._first_line = True, self._line - "".join(self._parts).lstrip().count("\n")
+            self._has_content, self._first_line = True, self._line - count_line_breaks("".join(self._parts).lstrip())
 
-    def _skip_delimited(self, line: str, position: int) -> int:
-        """Return the position after the open quote's end or the next comment delimiter, or else the line's end."""
+    def _skip_delimited(self, text: str, position: int, end: int) -> int:
+        """Return the position after the open quote's end or the next comment delimiter, or else `end`."""
+        if self._open_delimiter == "-":
+            return end
         if self._open_delimiter != "*":
-            end = line.find(self._open_delimiter, position)
-            if end < 0:
-                return len(line)
+            quote = text.find(self._open_delimiter, position)
+            if quote < 0:
+                return end
             self._open_delimiter = ""
-            return end + 1
-        match = COMMENT_DELIMITER.search(line, position)
+            return quote + 1
+        match = COMMENT_DELIMITER.search(text, position)
         if match is None:
-            return len(line)
+            return end
         self._comment_depth += 1 if match[0] == "/*" else -1
         if not self._comment_depth:
             self._open_delimiter = ""
         return match.end()
 
     def _end_statement(self) -> list[Statement]:
-        text, has_content, first = "".join(self._parts).lstrip(), self._has_content, self._first_line
+        text, is_runnable = "".join(self._parts).lstrip(), self._has_content and not self._refused
         self._parts.clear()
-        self._has_content, self._open_delimiter, self._comment_depth = False, "", 0
-        return [Statement(text, first)] if has_content else []
+        self._has_content, self._refused, self._open_delimiter = False, False, ""
+        self._size = self._comment_depth = 0
+        return [Statement(text, self._first_line)] if is_runnable else []
+
+
+def _is_piece(line: str) -> bool:
+    """Return whether the line may continue in another piece. It may have lost a byte order mark."""
+    return len(line) >= PIECE_CHARS - len(BYTE_ORDER_MARK) and not line.endswith(LINE_ENDS)
+
+
+def read_lines(script: TextIO | str) -> Iterator[str]:
+    """Yield the lines of a script, and a long line in pieces. A stream must have been opened with `newline=""`."""
+    stream = StringIO(script, newline="") if isinstance(script, str) else script
+    while line := stream.readline(PIECE_CHARS):
+        yield line
 
 
 def split_statements(lines: Iterable[str]) -> Iterator[Statement]:
-    """Yield the statements and commands in `lines`. The last statement needs no terminator."""
+    """Yield the statements and commands in the output of `read_lines`. The last statement needs no terminator."""
     splitter = StatementSplitter()
     for line in lines:
         yield from splitter.feed(line)
     yield from splitter.flush()
 
 
+def _fed(text: str) -> StatementSplitter:
+    splitter = StatementSplitter()
+    for line in read_lines(text):
+        splitter.feed(line)
+    return splitter
+
+
 def is_complete(text: str) -> bool:
     """Return whether the last statement in `text` is terminated."""
-    splitter = StatementSplitter()
-    for line in StringIO(text):
-        splitter.feed(line)
-    return splitter.is_idle
+    return _fed(text).is_idle
+
+
+def unfinished_before(text: str, command: str) -> str | None:
+    """Return the text before `command`, if that follows an unterminated statement at the end of `text`."""
+    before = text.rstrip().removesuffix(command)
+    if before == text.rstrip():
+        return None
+    splitter = _fed(before)
+    return None if splitter.is_idle or splitter.is_in_quotes_or_comment else before.rstrip()
 
 
 def is_command(text: str) -> bool:

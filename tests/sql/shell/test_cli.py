@@ -110,3 +110,33 @@ def test_import_and_export_work_from_pipe_file_and_option(sql, tmp_path):
     assert f"{script}:1: ERROR: {tmp_path}/bad.csv: 1 row rejected: 1 invalid value\n" in result.stderr
     assert sql("-c", f".export {tmp_path}/out.jsonl pairs", "-c", "DROP TABLE pairs").exit_code == 0
     assert (tmp_path / "out.jsonl").read_text().count("\n") == 3
+
+
+def run_from(sql, tmp_path, source, text, *options):
+    script = tmp_path / "script.sql"
+    script.write_bytes(text.encode())
+    arguments = {"pipe": [], "-f": ["-f", str(script)], "\\i": ["-c", f"\\i {script}"], "-c": ["-c", text]}[source]
+    return sql(*options, *arguments, stdin=script.read_bytes())
+
+
+@pytest.mark.parametrize("source", ["pipe", "-f", "\\i", "-c"])
+@pytest.mark.parametrize(("start", "end"), [("", "\r"), ("\ufeff", "\r"), ("\ufeff", "\r\n"), ("\ufeff", "\n")])
+def test_script_may_have_any_line_ends(sql, tmp_path, source, start, end):
+    lines = ["-- it's first", ".mode json", "SELECT -- ;", "'a\rb\r\nc\n' /* ;", "*/ AS v;", "SELECT 1,", "  (2;"]
+    result = run_from(sql, tmp_path, source, start + end.join(lines) + end)
+    assert json.loads(result.stdout) == {"v": "a\rb\r\nc\n"}
+    assert "LINE 10:   (2\n            ^\n" in result.stderr
+
+
+@pytest.mark.parametrize("source", ["pipe", "-f", "\\i"])
+def test_oversized_statement_is_refused_and_skipped(sql, tmp_path, source):
+    text = f"SELECT 1;\nSELECT '{'x' * 2**21}\n;SELECT 0;\n';\nSELECT 2;"
+    result = run_from(sql, tmp_path, source, text, "--keep-going")
+    assert result.exit_code == 1 and result.stdout == ("1\n" if source == "\\i" else "1\n2\n")
+    assert result.stderr.count("ERROR") == 1 and "54000" in result.stderr
+
+
+def test_connection_and_database_are_described(sql):
+    connection, database = sql("-c", "\\conninfo", "-c", "\\l").stdout.splitlines()
+    directory, tables = database.split("\t")
+    assert directory.endswith("node") and tables == "fruit" and f"data directory {directory}," in connection

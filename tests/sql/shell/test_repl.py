@@ -67,9 +67,9 @@ def test_every_function_is_listed_and_can_be_called(shell):
 
 
 def test_commands_of_other_shells_work_or_get_a_hint(shell):
-    out, err = type_input(shell, ".tables\r\\dq\rhelp\rExit;\rSELECT 1;\r")
+    out, err = type_input(shell, ".indexes\r\\dq\rhelp\rExit;\rSELECT 1;\r")
     assert (
-        "HINT: try \\dt\n" in err and "HINT: try \\q\n" in err
+        "HINT: try \\di\n" in err and "HINT: try \\q\n" in err
     )  # Each hint names a command that can be typed as it is.
     assert out.splitlines()[1].startswith("A statement ends with") and out.splitlines()[-1] != "1"
 

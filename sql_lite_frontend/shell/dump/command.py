@@ -1,0 +1,89 @@
+"""The command `.dump`, which streams tables from one snapshot to the shell's output.
+
+The last line is written only after the last row. The splitter fails a script that lacks it, so a dump that was
+interrupted or cut short cannot be loaded unnoticed.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from argosy.sql.session.result import translate_errors
+from argosy.sql.session.session import Session
+from argosy.sql.shell.console.arguments import find_table, parse_name_list
+from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.console.progress import lazy_progress
+from argosy.sql.shell.console.splitter import DUMP_END, DUMP_START
+from argosy.sql.shell.dump.statements import definition_statements, insert_statements, staging_table_name
+from argosy.sql.shell.transfer.context import TransferContext
+from argosy.sql.statements.sql_text import quote_identifier
+from argosy.sql.storage.catalog import Table, all_tables
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import ArgosyError
+
+INCOMPLETE_LINE = "-- INCOMPLETE: the dump was interrupted here.\n"
+
+
+def dump_tables(context: TransferContext, argument: str) -> None:
+    """Run `.dump`. An unknown table or a definition that cannot be dumped raises `ShellError` before any output."""
+    names, screen = parse_name_list(argument), context.screen
+    with _snapshot(context.session) as transaction, lazy_progress(screen, "dumping") as progress:
+        tables = {each.name: each for each in context.run(translate_errors(all_tables(transaction)))}
+        definitions: dict[Table, Sequence[str]] = {}
+        for name in dict.fromkeys(names or tables):
+            table = find_table(tables, name)
+            definitions[table], warnings = definition_statements(table)
+            for warning in warnings:
+                screen.warn(warning)
+        count = 0
+
+        def on_rows(rows: int) -> None:
+            nonlocal count
+            count += rows
+            if not screen.shows_on_terminal:  # A bar would be drawn over the rows.
+                progress(count, None)
+
+        screen.show_script(_script(context, definitions, staging_table_name(tables), on_rows))
+
+
+@contextmanager
+def _snapshot(session: Session) -> Iterator[KvTransaction]:
+    """Yield the session's open transaction, or else one that ends with the block."""
+    if session.failed:
+        raise ShellError("the current transaction was aborted", "run ROLLBACK first")
+    is_own = session.transaction is None
+    if is_own:
+        session.begin()
+    assert session.transaction is not None, "begin() must open a transaction"
+    try:
+        yield session.transaction
+    finally:
+        if is_own:
+            session.rollback()
+
+
+def _script(
+    context: TransferContext,
+    definitions: Mapping[Table, Sequence[str]],
+    staging_table: str,
+    on_rows: Callable[[int], None],
+) -> Iterator[str]:
+    """Yield the text of the dump, in whole lines."""
+    yield f"{DUMP_START}\n"
+    try:
+        for table, statements in definitions.items():
+            yield "\n" + "".join(f"{each};\n" for each in statements)
+            for statement in insert_statements(table, _rows(context, table, on_rows), staging_table):
+                context.raise_if_cancelled()
+                yield f"{statement};\n"
+    except ArgosyError:
+        yield INCOMPLETE_LINE
+        raise
+    yield f"\n{DUMP_END}\n"
+
+
+def _rows(context: TransferContext, table: Table, on_rows: Callable[[int], None]) -> Iterator[tuple[Any, ...]]:
+    result = context.run(context.session.execute(f"SELECT * FROM {quote_identifier(table.name)}"))
+    for rows in context.batches(result):
+        yield from rows
+        on_rows(len(rows))

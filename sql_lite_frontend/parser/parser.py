@@ -105,6 +105,12 @@ class Argosy(Dialect):
                     return None
             return _BASE_PARSER._match_text_seq(self, *texts, advance=advance)
 
+        def _parse_unique_key(self: Any) -> Any:
+            """Parse the name after UNIQUE. sqlglot would take the keyword in `UNIQUE DEFAULT 1` for one."""
+            if self._match_texts(self.CONSTRAINT_PARSERS, advance=False):
+                return None
+            return _BASE_PARSER._parse_unique_key(self)
+
         def _parse_equality(self: Any) -> Any:
             """Parse comparisons, IS, ISNULL and NOTNULL from left to right: `a = b IS NULL` is `(a = b) IS NULL`."""
             this = parser.Parser._parse_equality(self)
@@ -196,7 +202,7 @@ class Argosy(Dialect):
 
 
 _dialect = Argosy()
-_BASE_PARSER: Any = parser.Parser  # Its matching methods have no type annotations.
+_BASE_PARSER: Any = parser.Parser  # Some of its methods have no type annotations.
 _COMPARISONS = {**parser.Parser.EQUALITY, **parser.Parser.COMPARISON}
 _DISTINCT = {("DISTINCT", "FROM"): exp.NullSafeNEQ, ("NOT", "DISTINCT", "FROM"): exp.NullSafeEQ}
 _TYPE_OR_FUNCTION_TOKENS = {*parser.Parser.TYPE_TOKENS, *parser.Parser.FUNC_TOKENS} - {

@@ -10,6 +10,7 @@
     cancellation.py   Ctrl-C handling
     catalog_cache.py  cached table descriptors
     dump/             `.dump`; imports none of the modules above
+    psql_copy/        `\\copy`; imports none of the modules above
     transfer/         `.import` and `.export`; imports none of the modules above
     console/          text input and output; imports nothing else from the shell
 

@@ -21,6 +21,8 @@ from argosy.sql.shell.console.formats import FORMATTERS
 from argosy.sql.shell.console.splitter import is_complete
 from argosy.sql.shell.dump.command import dump_tables
 from argosy.sql.shell.editor import edit_text
+from argosy.sql.shell.psql_copy import syntax
+from argosy.sql.shell.psql_copy.command import copy_rows
 from argosy.sql.shell.transfer import exporter, importer
 
 if TYPE_CHECKING:
@@ -38,7 +40,6 @@ FOREIGN_COMMANDS = {
     ".help": "\\?",
     ".quit": "\\q",
     ".exit": "\\q",
-    "\\copy": ".import or .export",
     "\\dt+": "\\dt",
     "\\d+": "\\d",
 }
@@ -163,6 +164,10 @@ def _export(shell: "Shell", argument: str) -> None:
     exporter.export_rows(shell.transfer_context(), argument)
 
 
+def _copy(shell: "Shell", argument: str) -> None:
+    copy_rows(shell.transfer_context(), argument)
+
+
 def _dump(shell: "Shell", argument: str) -> None:
     dump_tables(shell.transfer_context(), argument)
 
@@ -213,6 +218,7 @@ COMMANDS: dict[str, MetaCommand] = {
     "\\df": MetaCommand("", "list the functions", describe.list_functions),
     ".import": MetaCommand(importer.USAGE, "load a file into a table", _import),
     ".export": MetaCommand(exporter.USAGE, "write a table or a query's result to a file", _export),
+    "\\copy": MetaCommand(syntax.USAGE, "copy rows in PostgreSQL's text or CSV format", _copy),
     "\\nodes": MetaCommand("", "list the nodes", _nodes),
     "\\l": MetaCommand("", "list the database and its tables", describe.list_databases),
     "\\conninfo": MetaCommand("", "show the data directory or the cluster's address", describe.show_connection),

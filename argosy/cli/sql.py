@@ -5,8 +5,8 @@ The shell is imported late, because it needs the optional `sql` dependencies.
 
 import sys
 from collections.abc import Iterable, Iterator, Sequence
-from io import StringIO, TextIOWrapper
-from typing import TYPE_CHECKING, Any
+from io import TextIOWrapper
+from typing import TYPE_CHECKING, Any, TextIO
 
 import click
 
@@ -18,7 +18,7 @@ from argosy.node.base.clock import Clock
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
 
-Source = tuple[Iterable[str], str]  # A script's lines, and its name for error messages.
+Source = tuple[TextIO | str, str]  # A script, and its name for error messages.
 EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
 
 
@@ -57,6 +57,7 @@ def run(target: Target, **options: Any) -> None:
     sources = list(_script_sources(**options))
     with target.open_database(create=True) as database:
         shell = _make_shell(database, options["mode"])
+        _describe_connection(shell, target, data is not None, tls_dir)
         if not sources and shell.screen.interactive:
             _run_interactive(shell, target.name)
             return
@@ -64,6 +65,12 @@ def run(target: Target, **options: Any) -> None:
         shell.close()
     if not ok:
         sys.exit(EXIT_INTERRUPTED if shell.canceller.interrupts else 1)
+
+
+def _describe_connection(shell: "Shell", target: str, is_embedded: bool, tls_dir: str | None) -> None:
+    from argosy.sql.shell.shell import ConnectionInfo
+
+    shell.connection = ConnectionInfo(target, is_embedded, tls_dir)
 
 
 def _run_interactive(shell: "Shell", target: str) -> None:
@@ -79,7 +86,7 @@ def _script_sources(order: Sequence[str], command: Sequence[str], file: Sequence
     commands, files = iter(command), iter(file)
     for name in order:
         if name == "command":
-            yield StringIO(next(commands)), ""
+            yield next(commands), ""
         elif name == "file":
             stream = next(files)
             yield _reconfigure_utf8(stream), stream.name
@@ -89,7 +96,7 @@ def _reconfigure_utf8(script: Any) -> Any:
     """Make an unread stream decode UTF-8 regardless of the locale, and skip a byte order mark."""
     if isinstance(script, TextIOWrapper):
         # Newline translation is off, because it would change line breaks inside string literals.
-        script.reconfigure(encoding="utf-8-sig", errors="strict", newline="\n")
+        script.reconfigure(encoding="utf-8-sig", errors="strict", newline="")
     return script
 
 

@@ -32,24 +32,28 @@ it. A cursor may or may not see rows that its own transaction writes while the c
 
 Errors
 ------
-Every error has a `sqlstate`, and a `position` and a `hint` if they are known.
+Every error is an `argosy.ArgosyError`. It has a `sqlstate`, and a `position` and a `hint` if they are known.
 
     Aborted             40001   Nothing was written. Roll back and retry the transaction.
     Unavailable         08xxx   The cluster did not respond, and nothing was written. Roll back and retry later.
     OutcomeUnknown      40003   The transaction may have committed. Check before retrying.
     OperationalError    58000   The embedded node has stopped. Reconnect, and check what was committed.
 
-Threads
--------
-`threadsafety` is 1: threads may share the module but not a connection. A connection has one transaction, so it rejects
-calls from other threads. A data directory can be opened only once. For several connections to it, open it using `with
-argosy.open("dir") as db:` and call `dbapi.connect(db)` in each thread.
+Threads and processes
+---------------------
+`threadsafety` is 2: connections and cursors may move between threads, and concurrent calls on one connection run one
+after the other. A connection has one transaction, so threads that need their own transactions need their own
+connections. The connections of a process to one directory share its node, which stops when the last of them closes.
+With `shared=True`, several processes can use the directory.
+
+A connection that is inherited through `fork` reconnects if it is a client of a cluster or of a shared directory. Its
+open transaction and its unread rows stay with the parent, and raise `InternalError` in the child.
 
 Limitations
 -----------
 - There is no async variant, because PEP 249 defines none.
-- The optional `callproc`, `nextset` and exception attributes on connections are not provided. Neither are sqlite3's
-  `executescript`, row factories and adapters.
+- The optional `callproc` and `nextset` are not provided. Neither are sqlite3's `executescript`, row factories and
+  adapters.
 - There is no TIME type, so a `Time` parameter is rejected. pandas timestamps lose their nanoseconds.
 - `lastrowid` is always None, because rows have no ids.
 - One `executemany` call is one transaction, and is subject to the transaction size limits.
@@ -57,15 +61,19 @@ Limitations
 Modules
 -------
 - `connection`: `Connection` and `Cursor`.
+- `directories`: the data directories that connections have open.
 - `errors`: the exception classes, and the mapping from SQLSTATE codes to them.
+- `lock`: the lock that serializes calls from threads, signal handlers and finalizers.
 - `types`: type objects and constructors.
 """
 
-from contextlib import AbstractContextManager, ExitStack
+from collections.abc import Sequence
+from contextlib import ExitStack
 from os import PathLike
 
 import argosy
 from argosy.api.sync import Database
+from argosy.dbapi import directories
 from argosy.dbapi.connection import Connection, Cursor
 from argosy.dbapi.errors import (
     Aborted,
@@ -99,6 +107,7 @@ from argosy.dbapi.types import (
 )
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import NodeError
+from argosy.ranges.routing.router import Router
 from argosy.runtime.entry import ReadMode, is_address, is_nearest
 from argosy.sql.session.session import SqlEngine
 from argosy.txn.protocol.errors import ArgosyError
@@ -138,50 +147,77 @@ __all__ = [
 ]
 
 apilevel = "2.0"
-threadsafety = 1
+threadsafety = 2
 paramstyle = "qmark"  # `:name` parameters with a mapping also work.
 
 URL_PREFIX = "argosy://"
+MEMORY = ":memory:"
 
 
 def connect(
-    dsn: str | PathLike[str] | Database,
+    dsn: str | PathLike[str] | Sequence[str] | Database,
     *,
     autocommit: bool = False,
     tls_dir: str | PathLike[str] | None = None,
     reads: ReadMode = "leader",
+    shared: bool = False,
+    timeout: float | None = None,
 ) -> Connection:
     """Open a connection. Call its `close` method when done.
 
     `dsn` is one of the following:
 
-    - The path of a data directory, which is opened as an embedded node. If the name contains a colon, include a slash,
-      as in `./a:b`.
-    - The `host:port` addresses of one or more cluster nodes, separated by commas, with an optional `argosy://` prefix.
+    - The path of a data directory, which is opened as an embedded node unless another connection of this process has
+      it open. If the name contains a colon, include a slash, as in `./a:b`.
+    - `":memory:"`, for an empty database that only this connection can use and that is discarded when it closes.
+    - The `host:port` addresses of one or more cluster nodes, in a list or separated by commas, with an optional
+      `argosy://` prefix.
     - A database from `argosy.open` or `argosy.connect`. Closing the connection leaves that database open.
 
-    `tls_dir` and `reads` have the same meaning as in `argosy.connect`. Raises `OperationalError` if the connection
-    fails.
+    `shared` has the same meaning as in `argosy.open`, and `tls_dir`, `reads` and `timeout` as in `argosy.connect`.
+    Raises `OperationalError` if the connection fails.
     """
     nearest = is_nearest(reads)
+
+    def make_engine(router: Router) -> SqlEngine:
+        engine = SqlEngine(router, nearest, Clock().now)
+        if timeout is not None:
+            engine.database.timeout = timeout
+        return engine
+
+    _check_options(dsn, tls_dir, shared)
     with ExitStack() as stack:
-        if isinstance(dsn, Database):
-            database = dsn
-        else:
-            try:
-                database = stack.enter_context(_open_database(dsn, tls_dir))
-            except (ArgosyError, NodeError, OSError) as error:
-                raise translate_connect_error(error) from error
-        engine = SqlEngine(database.router, nearest, Clock().now)
-        on_close = stack.pop_all().close
-    return Connection(engine, database.runner, on_close, autocommit)
+        try:
+            database = _open_database(dsn, tls_dir, shared, stack)
+        except (ArgosyError, NodeError, OSError) as error:
+            raise translate_connect_error(error) from error
+        return Connection(database, make_engine, stack.pop_all().close, autocommit)
 
 
-def _open_database(dsn: str | PathLike[str], tls_dir: str | PathLike[str] | None) -> AbstractContextManager[Database]:
-    if isinstance(dsn, str) and is_address(dsn):
-        return argosy.connect(dsn.removeprefix(URL_PREFIX), tls_dir=tls_dir)
-    if tls_dir is not None:
+def _check_options(dsn: object, tls_dir: str | PathLike[str] | None, shared: bool) -> None:
+    """Raise `InterfaceError` for an option that does not apply to this kind of `dsn`."""
+    is_local = isinstance(dsn, str | PathLike) and (dsn == MEMORY or not is_address(dsn))
+    if tls_dir is not None and is_local:
         raise InterfaceError(
             f"tls_dir applies only to cluster addresses, but {str(dsn)!r} is a data directory; omit tls_dir", "08001"
         )
-    return argosy.open(dsn)
+    if shared and (dsn == MEMORY or not is_local):
+        raise InterfaceError(f"shared=True applies only to a data directory, not to {dsn!r}; omit it", "08001")
+
+
+def _open_database(
+    dsn: str | PathLike[str] | Sequence[str] | Database,
+    tls_dir: str | PathLike[str] | None,
+    shared: bool,
+    stack: ExitStack,
+) -> Database:
+    """Return the database that `dsn` names. It stays open until `stack` is closed."""
+    if isinstance(dsn, Database):
+        return dsn
+    if isinstance(dsn, str) and dsn != MEMORY and is_address(dsn):
+        return stack.enter_context(argosy.connect(dsn.removeprefix(URL_PREFIX), tls_dir=tls_dir))
+    if not isinstance(dsn, str | PathLike):
+        raise NotImplementedError
+    if dsn in (MEMORY, ""):
+        return stack.enter_context(argosy.open(dsn))
+    return directories.acquire(dsn, shared, lambda: argosy.open(dsn), stack)

@@ -1,10 +1,9 @@
 """The DB-API `Connection` and `Cursor`.
 
-These classes add implicit transactions, lazy row fetching and thread checks to a SQL session
+These classes add implicit transactions, lazy row fetching and locking to a SQL session
 (`sql_lite_frontend/session/session.py`).
 """
 
-import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from inspect import GEN_CREATED, getgeneratorstate
@@ -13,16 +12,20 @@ from operator import length_hint
 from types import TracebackType
 from typing import Any, TypeVar
 
-from argosy.api.sync import Runner
+from argosy.api.sync import Database
+from argosy.dbapi import errors
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
+from argosy.dbapi.lock import CallLock, NestedCall
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
+from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.result import Result
-from argosy.sql.session.session import SqlEngine
+from argosy.sql.session.session import Session, SqlEngine
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import ArgosyError
 
 T = TypeVar("T")
 Row = tuple[Any, ...]
@@ -31,21 +34,48 @@ NO_ROWS: Iterator[Row] = iter(())
 
 
 class Connection:
-    """A connection with its own SQL session. Only the thread that created it may use it.
+    """A connection with its own SQL session. Any thread may use it; concurrent calls run one after the other.
 
-    Without autocommit, a statement begins a transaction if none is open, and `commit` or `rollback` ends it. An
+    Without autocommit, a statement begins a transaction if none is open, and `commit` or `rollback` ends it. That
+    transaction belongs to the connection, so threads that share the connection also share the transaction. An
     interrupt (Ctrl-C, or an exception from a signal handler) rolls back the open transaction, because the progress of
     the interrupted statement is unknown. The connection is closed when it is garbage collected or the program exits.
+
+    A signal handler or finalizer that interrupts a call may use `rollback` and `close`. Other methods raise
+    RuntimeError there.
     """
 
-    def __init__(self, engine: SqlEngine, runner: Runner, leave: Callable[[], object], autocommit: bool) -> None:
-        self._engine = engine
-        self.session = engine.session()
-        self._runner = runner
-        self._finalizer = weakref.finalize(self, leave)
+    Warning = errors.Warning
+    Error = errors.Error
+    InterfaceError = errors.InterfaceError
+    DatabaseError = errors.DatabaseError
+    DataError = errors.DataError
+    OperationalError = errors.OperationalError
+    IntegrityError = errors.IntegrityError
+    InternalError = errors.InternalError
+    ProgrammingError = errors.ProgrammingError
+    NotSupportedError = errors.NotSupportedError
+    Aborted = errors.Aborted
+    OutcomeUnknown = errors.OutcomeUnknown
+    Unavailable = errors.Unavailable
+
+    def __init__(
+        self,
+        database: Database,
+        make_engine: Callable[[Router], SqlEngine],
+        leave: Callable[[], object],
+        autocommit: bool,
+    ) -> None:
+        self._database = database
+        self._make_engine = make_engine
+        self._start_session()
+        self._lock = CallLock()  # It guards the session, and the results of all cursors.
+        self._forks = 0  # The value of `_lock.forks` when the session was started.
+        self._inherited: KvTransaction | None = None  # The stand-in for a transaction that was open at a fork.
+        self._rollback_pending = False
         self._autocommit = autocommit
-        self._thread_id = threading.get_ident()
         self._closed = False
+        self._finalizer = weakref.finalize(self, leave)
 
     @property
     def autocommit(self) -> bool:
@@ -54,15 +84,12 @@ class Connection:
 
     @autocommit.setter
     def autocommit(self, enabled: bool) -> None:
-        if enabled:
-            self.commit()
-        self.require_open()
-        self._autocommit = enabled
+        self._lock.call(self._set_autocommit, enabled)
 
     @property
     def in_transaction(self) -> bool:
         """Whether a transaction is open."""
-        return self.session.transaction is not None
+        return self.session.transaction is not None and not self._rollback_pending
 
     def cursor(self) -> "Cursor":
         """Return a new cursor. Raises `InterfaceError` if the connection is closed."""
@@ -79,22 +106,22 @@ class Connection:
 
     def commit(self) -> None:
         """Commit the open transaction, if any. May raise `Aborted`, `OutcomeUnknown` or `Unavailable`."""
-        self.require_open()
-        if self.session.transaction is not None and not self.session.end_if_read_only():
-            self._run(self.session.execute("COMMIT"))
+        self._lock.call(self._commit)
 
     def rollback(self) -> None:
         """Discard the open transaction, if any. This sends no request, so it works while the cluster is down."""
         self.require_open()
-        self.session.rollback()
+        self._rollback_when_possible()
 
     def close(self) -> None:
-        """Roll back and close the connection, and stop the embedded node if `connect` started one. Idempotent."""
+        """Roll back and close the connection. The last connection to a directory stops its node. Idempotent."""
         if self._closed:
             return
-        self.rollback()
         self._closed = True
-        self._finalizer()
+        try:
+            self._rollback_when_possible()
+        finally:
+            self._finalizer()
 
     def __enter__(self) -> "Connection":
         self.require_open()
@@ -108,22 +135,65 @@ class Connection:
         else:
             self.rollback()
 
-    # -- Internal methods for cursors --------------------------------------------------------------------------------
+    def _rollback_when_possible(self) -> None:
+        """Roll back now, or before the next call if this is a signal handler or finalizer that cannot wait."""
+        try:
+            self._lock.call(self._rollback)
+        except NestedCall:
+            self._rollback_pending = True
 
     def require_open(self, cursor_closed: bool = False) -> None:
-        """Raise `InterfaceError` if the connection or cursor is closed, and `ProgrammingError` in another thread."""
+        """Raise `InterfaceError` if the connection or cursor is closed."""
         if cursor_closed:
             raise InterfaceError("the cursor is closed", "24000")
         if self._closed:
             raise InterfaceError("the connection is closed", "08003")
-        if threading.get_ident() != self._thread_id:
-            message = "a connection can only be used by the thread that created it (threadsafety 1)"
-            raise ProgrammingError(
-                message,
-                "55006",
-                hint="create one connection per thread; for an embedded database, pass the same argosy.open(...) "
-                "database to each dbapi.connect call",
-            )
+
+    # -- Internal methods, which require the lock --------------------------------------------------------------------
+
+    def _prepare(self, cursor_closed: bool = False) -> None:
+        """Check that the connection and cursor are open, and catch up with a deferred rollback or a fork."""
+        if cursor_closed or self._closed:
+            self.require_open(cursor_closed)
+        if self._rollback_pending:
+            self._rollback()
+        if self._forks != self._lock.forks:
+            self._restart_after_fork()
+
+    def _start_session(self) -> None:
+        self._engine = self._make_engine(self._database.router)
+        self._runner = self._database.runner
+        self.session = self._engine.session()
+
+    def _restart_after_fork(self) -> None:
+        """Replace the engine, which has the parent's router and would repeat the parent's transaction ids.
+
+        An open transaction is replaced with a failed one, so that the child cannot commit only its second half.
+        """
+        was_in_transaction = self.session.transaction is not None
+        try:
+            self._start_session()
+        except (ArgosyError, NodeError, OSError) as error:
+            raise errors.translate_connect_error(error) from error
+        if was_in_transaction:
+            self.session.begin()
+            self.session.failed, self._inherited = True, self.session.transaction
+        self._forks = self._lock.forks
+
+    def _set_autocommit(self, enabled: bool) -> None:
+        if enabled:
+            self._commit()
+        self.require_open()
+        self._autocommit = enabled
+
+    def _commit(self) -> None:
+        self._prepare()
+        if self.session.transaction is not None and not self.session.end_if_read_only():
+            self.run_statement(self.session.execute, "COMMIT", ())
+
+    def _rollback(self) -> None:
+        self.session.rollback()
+        self._rollback_pending = False
 
     def run_statement(self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> T:
         """Run a statement with the session method `execute` and return its result.
@@ -132,8 +202,11 @@ class Connection:
         """
         try:
             coroutine = execute(operation, parameters)
-            if not self._autocommit and self.session.transaction is None:
-                self._begin(operation)
+            if self.session.transaction is None:
+                if not self._autocommit:
+                    self._begin(operation)
+            elif self.session.transaction is self._inherited:
+                self._reject_inherited(operation)
         except SqlError as error:
             raise translate_error(error) from error
         return self._run(coroutine)
@@ -163,6 +236,19 @@ class Connection:
         if not isinstance(self._engine.parse(operation).statement, ast.TransactionStmt):
             self.session.begin()
 
+    def _reject_inherited(self, operation: str) -> None:
+        """Reject every statement but ROLLBACK in a transaction of the parent process. COMMIT also ends it."""
+        statement = self._engine.parse(operation).statement
+        action = statement.action if isinstance(statement, ast.TransactionStmt) else None
+        if action == "commit":
+            self._rollback()
+        if action != "rollback":
+            raise InternalError(
+                "this transaction was open when the process was forked, and only the parent can continue it; call "
+                "rollback() here, or end the transaction before the fork",
+                "25000",
+            )
+
     def _run(self, coroutine: Coro[T]) -> T:
         try:
             return self._runner.run(coroutine)
@@ -171,14 +257,8 @@ class Connection:
         except BaseException as error:  # An interrupt may have stopped the coroutine at any point.
             # A reentrant call is rejected with RuntimeError before its coroutine starts, and leaves the session intact.
             if not isinstance(error, RuntimeError) or getgeneratorstate(coroutine) != GEN_CREATED:
-                self._reset_session()
+                self._rollback()
             raise
-
-    def _reset_session(self) -> None:
-        """Replace the session, whose state is unreliable after a statement was interrupted."""
-        if self.session.transaction is not None:
-            self.session.transaction.rollback()
-        self.session = self._engine.session()
 
 
 class Cursor:
@@ -187,6 +267,8 @@ class Cursor:
     Rows are fetched in batches as they are read, and at most one batch is held in memory. They are valid until their
     transaction ends. With autocommit, that transaction is the statement's own snapshot, which later writes do not
     affect. RETURNING rows arrive all at once and remain readable.
+
+    Any thread may use a cursor. If several threads fetch from it at once, each row goes to one of them.
     """
 
     arraysize = 1
@@ -196,9 +278,11 @@ class Cursor:
     _result: Result | None = None
     _rows = NO_ROWS
     _transaction: KvTransaction | None = None
+    _forks = 0  # The connection's fork count when the statement ran.
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
+        self._lock = connection._lock
 
     @property
     def description(self) -> tuple[Description, ...] | None:
@@ -213,13 +297,7 @@ class Cursor:
 
     def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
         """Execute a statement and return the cursor. `parameters` is a sequence for `?` or a mapping for `:name`."""
-        connection = self._start_statement(operation)
-        result = connection.execute_nowait(operation, parameters)
-        if result is None:
-            result = connection.run_statement(connection.session.execute, operation, parameters)
-        self._result = result
-        self._transaction = connection.session.transaction
-        self.rowcount = result.count
+        self._lock.call(self._execute, operation, parameters)
         return self
 
     def executemany(self, operation: str, rows: Iterable[Parameters]) -> "Cursor":
@@ -227,39 +305,37 @@ class Cursor:
 
         `rowcount` becomes the total number of rows written.
         """
-        connection = self._start_statement(operation)
-        self.rowcount = connection.run_statement(connection.session.execute_many, operation, rows)
+        session = self._lock.call(self._start_statement, operation)
+        try:  # `rows` is consumed without the lock, because it may read from this connection, even in another thread.
+            coroutine = session.execute_many(operation, rows)
+        except SqlError as error:
+            raise translate_error(error) from error
+        self._lock.call(self._execute_many, operation, coroutine)
         return self
 
     def fetchone(self) -> Row | None:
         """Return the next row, or None if there are no more rows."""
         self._require_result_set()
-        for row in self._rows:
+        for row in self._rows:  # Taking a row that is already in memory is atomic, and needs no lock.
             return row
-        return next(self._fetch_batch(), None)
+        rows = self._lock.call(self._fetch, 1)
+        return rows[0] if rows else None
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
         """Return up to `size` more rows. The default is `arraysize`."""
-        self._require_result_set()
         count = self.arraysize if size is None else size
         if count < 0:
+            self._require_result_set()
             raise ProgrammingError(
                 f"the fetch size must not be negative, got {count}",
                 "22023",
                 hint="use fetchall() to get all remaining rows",
             )
-        rows = list(islice(self._rows, count))
-        while len(rows) < count and (batch := list(islice(self._fetch_batch(), count - len(rows)))):
-            rows += batch
-        return rows
+        return self._lock.call(self._fetch, count)
 
     def fetchall(self) -> list[Row]:
         """Return all remaining rows."""
-        self._require_result_set()
-        rows = list(self._rows)
-        while batch := list(self._fetch_batch()):
-            rows += batch
-        return rows
+        return self._lock.call(self._fetch, None)
 
     def __iter__(self) -> "Cursor":
         return self
@@ -272,8 +348,11 @@ class Cursor:
 
     def close(self) -> None:
         """Close the cursor and discard its unread rows. Idempotent."""
-        self._reset()
         self._closed = True
+        try:
+            self._lock.call(self._reset)
+        except NestedCall:  # The interrupted call may still need the rows. They are freed with the cursor.
+            pass
 
     def __enter__(self) -> "Cursor":
         return self
@@ -289,44 +368,65 @@ class Cursor:
     def setoutputsize(self, _: int, __: int | None = None) -> None:
         """Do nothing. Values are always fetched in full."""
 
-    def _start_statement(self, operation: str) -> Connection:
-        """Validate the call, discard the previous result, and return the connection."""
-        self.connection.require_open(self._closed)
+    def _require_result_set(self) -> Result:
+        """Return the result set of the last statement. Raises an error if there is none, or if it cannot be read."""
+        connection, result, transaction = self.connection, self._result, self._transaction
+        if self._closed or connection._closed:
+            connection.require_open(self._closed)
+        if result is None or not result.columns:
+            raise ProgrammingError(
+                "no rows to fetch: this cursor has not executed a statement that returns rows", "24000"
+            )
+        # A statement with RETURNING has a row count, and its rows outlive the transaction.
+        ended = transaction is not None and (transaction.finished or connection._rollback_pending) and result.count < 0
+        forked = self._forks != self._lock.forks
+        if (ended or forked) and (length_hint(self._rows) or not result.exhausted):
+            if forked:
+                message = "cannot fetch rows of a statement that ran before this process was forked"
+                raise InternalError(message, "24000", hint="fetch all rows before the fork, or rerun the query")
+            message = "cannot fetch rows after their transaction has ended"
+            raise InternalError(message, "24000", hint="fetch all rows before COMMIT or ROLLBACK, or rerun the query")
+        return result
+
+    # -- Internal methods, which require the lock --------------------------------------------------------------------
+
+    def _start_statement(self, operation: str) -> Session:
+        """Validate the call, discard the previous result, and return the connection's session."""
+        connection = self.connection
+        connection._prepare(self._closed)
         if self._result is not None or self.rowcount >= 0:
             self._reset()
         if not isinstance(operation, str):
             raise ProgrammingError(f"a statement must be a str, not {type(operation).__name__}", "42601")
-        return self.connection
+        return connection.session
+
+    def _execute(self, operation: str, parameters: Parameters) -> None:
+        connection, session = self.connection, self._start_statement(operation)
+        result = connection.execute_nowait(operation, parameters)
+        if result is None:
+            result = connection.run_statement(session.execute, operation, parameters)
+        self._transaction, self._forks = session.transaction, connection._forks
+        self._result, self.rowcount = result, result.count
+
+    def _execute_many(self, operation: str, coroutine: Coro[int]) -> None:
+        self.connection._prepare(self._closed)
+        self.rowcount = self.connection.run_statement(lambda *_: coroutine, operation, ())
 
     def _reset(self) -> None:
         self._result = self._transaction = None
         self._rows = NO_ROWS
         self.rowcount = -1
 
-    def _fetch_batch(self) -> Iterator[Row]:
-        """Fetch the next batch of rows and return an iterator over it."""
-        result = self._result
-        assert result is not None, "_require_result_set must be called before fetching"
-        rows = result.next_nowait()
-        if not rows:
+    def _fetch(self, count: int | None) -> list[Row]:
+        """Return up to `count` more rows, or all of them if it is None."""
+        result = self._require_result_set()
+        rows = list(islice(self._rows, count))
+        while len(rows) != count and not result.exhausted:
             try:
-                rows = self.connection.fetch(result)
+                batch = iter(result.next_nowait() or self.connection.fetch(result))
             except BaseException:
                 self._reset()
                 raise
-        self._rows = iter(rows)
-        return self._rows
-
-    def _require_result_set(self) -> None:
-        """Raise an error if the last statement has no result set, or if its transaction ended with rows unread."""
-        self.connection.require_open(self._closed)
-        result = self._result
-        if result is None or not result.columns:
-            raise ProgrammingError(
-                "no rows to fetch: this cursor has not executed a statement that returns rows", "24000"
-            )
-        # A statement with RETURNING has a row count, and its rows outlive the transaction.
-        ended = self._transaction is not None and self._transaction.finished and result.count < 0
-        if ended and (length_hint(self._rows) or not result.exhausted):
-            message = "cannot fetch rows after their transaction has ended"
-            raise InternalError(message, "24000", hint="fetch all rows before COMMIT or ROLLBACK, or rerun the query")
+            rows += islice(batch, None if count is None else count - len(rows))
+            self._rows = batch
+        return rows

@@ -10,7 +10,7 @@ class Warning(Exception):
     """The warning class that PEP 249 requires. It is never raised."""
 
 
-class Error(Exception):
+class Error(ArgosyError):
     """The base class of all errors of this driver.
 
     `sqlstate` is the SQLSTATE code. `position` is the 1-based line and column in the statement, or None if the error
@@ -71,6 +71,16 @@ class ProgrammingError(DatabaseError):
 class NotSupportedError(DatabaseError):
     """An unsupported SQL feature (SQLSTATE class 0A)."""
 
+
+def _use_public_name(error_class: type[Exception]) -> None:
+    """Make tracebacks show a class and its subclasses under the name by which programs catch them."""
+    error_class.__module__ = "argosy.dbapi"
+    for subclass in error_class.__subclasses__():
+        _use_public_name(subclass)
+
+
+_use_public_name(Warning)
+_use_public_name(Error)
 
 ERRORS_BY_SQLSTATE: dict[str, type[Error]] = {
     "22023": ProgrammingError,

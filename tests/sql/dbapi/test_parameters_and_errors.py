@@ -4,6 +4,7 @@ import pickle
 import subprocess
 import sys
 import threading
+import traceback
 from contextlib import closing
 
 import pytest
@@ -18,6 +19,7 @@ from argosy.dbapi.errors import translate_error
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.session.session import SqlEngine
+from argosy.txn.protocol.errors import ArgosyError
 
 
 def address_of(database) -> str:
@@ -181,7 +183,7 @@ def test_stopped_node_raises_operational_error_and_can_be_closed(tmp_path):
 
 
 def test_module_globals_follow_pep_249():
-    assert (dbapi.apilevel, dbapi.threadsafety, dbapi.paramstyle) == ("2.0", 1, "qmark")
+    assert (dbapi.apilevel, dbapi.threadsafety, dbapi.paramstyle) == ("2.0", 2, "qmark")
 
 
 def test_data_directory_keeps_only_committed_rows(tmp_path):
@@ -193,9 +195,9 @@ def test_data_directory_keeps_only_committed_rows(tmp_path):
         connection.execute("INSERT INTO t VALUES (2)")
     with closing(dbapi.connect(path)) as connection:
         assert connection.execute("SELECT * FROM t").fetchall() == [(1,)]
-        with pytest.raises(dbapi.OperationalError) as caught:
-            dbapi.connect(path)
-        assert caught.value.sqlstate == "08001"
+    with argosy.open(path), pytest.raises(dbapi.OperationalError, match="in use|already open") as caught:
+        dbapi.connect(path)
+    assert caught.value.sqlstate == "08001"
 
 
 def test_unclosed_connection_is_closed_automatically(tmp_path):
@@ -305,24 +307,12 @@ def test_fetch_without_result_set_raises(connect):
         cursor.execute(b"SELECT 1")
 
 
-def test_use_from_another_thread_is_rejected(connect):
-    connection = connect()
-    cursor = connection.execute("SELECT 1")
-    errors = []
-
-    def use_all():
-        for use in (connection.cursor, connection.commit, connection.rollback, connection.close, cursor.fetchone):
-            try:
-                use()
-            except dbapi.ProgrammingError as error:
-                errors.append(str(error))
-
-    thread = threading.Thread(target=use_all)
-    thread.start()
-    thread.join()
-    assert len(errors) == 5
-    assert "only be used by the thread that created it" in errors[0]
-    assert cursor.fetchall() == [(1,)]
+@pytest.mark.parametrize("name", [name for name in dbapi.__all__ if hasattr(getattr(dbapi, name), "with_traceback")])
+def test_exception_class_is_a_connection_attribute_and_prints_its_public_name(connect, name):
+    error_class = getattr(dbapi, name)
+    assert getattr(connect(), name) is error_class
+    assert issubclass(error_class, ArgosyError) == (name != "Warning")
+    assert traceback.format_exception_only(error_class("why", "00000"))[0].startswith(f"argosy.dbapi.{name}: ")
 
 
 def test_threads_share_a_database_through_separate_connections(connect, database):

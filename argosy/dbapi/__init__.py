@@ -69,6 +69,7 @@ Modules
 
 from collections.abc import Sequence
 from contextlib import ExitStack
+from functools import partial
 from os import PathLike
 
 import argosy
@@ -108,8 +109,9 @@ from argosy.dbapi.types import (
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import NodeError
 from argosy.ranges.routing.router import Router
-from argosy.runtime.entry import ReadMode, is_address, is_nearest
+from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
 from argosy.sql.session.session import SqlEngine
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import ArgosyError
 
 __all__ = [
@@ -151,7 +153,6 @@ threadsafety = 2
 paramstyle = "qmark"  # `:name` parameters with a mapping also work.
 
 URL_PREFIX = "argosy://"
-MEMORY = ":memory:"
 
 
 def connect(
@@ -175,49 +176,55 @@ def connect(
     - A database from `argosy.open` or `argosy.connect`. Closing the connection leaves that database open.
 
     `shared` has the same meaning as in `argosy.open`, and `tls_dir`, `reads` and `timeout` as in `argosy.connect`.
-    Raises `OperationalError` if the connection fails.
+    The default `timeout` is that of `argosy.connect`, or that of the database passed as `dsn`. Raises
+    `OperationalError` if the connection fails.
     """
     nearest = is_nearest(reads)
+    seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
+    _check_options(dsn, tls_dir, shared)
 
     def make_engine(router: Router) -> SqlEngine:
         engine = SqlEngine(router, nearest, Clock().now)
-        if timeout is not None:
-            engine.database.timeout = timeout
+        engine.database.timeout = dsn._core.timeout if timeout is None and isinstance(dsn, Database) else seconds
         return engine
 
-    _check_options(dsn, tls_dir, shared)
     with ExitStack() as stack:
         try:
-            database = _open_database(dsn, tls_dir, shared, stack)
+            database = dsn if isinstance(dsn, Database) else _open_database(dsn, tls_dir, shared, seconds, stack)
+            return Connection(database, make_engine, stack.pop_all().close, autocommit)
         except (ArgosyError, NodeError, OSError) as error:
             raise translate_connect_error(error) from error
-        return Connection(database, make_engine, stack.pop_all().close, autocommit)
 
 
 def _check_options(dsn: object, tls_dir: str | PathLike[str] | None, shared: bool) -> None:
-    """Raise `InterfaceError` for an option that does not apply to this kind of `dsn`."""
-    is_local = isinstance(dsn, str | PathLike) and (dsn == MEMORY or not is_address(dsn))
+    """Raise an error for a `dsn` of the wrong type, or for an option that does not apply to it."""
+    if not isinstance(dsn, str | PathLike | Sequence | Database) or isinstance(dsn, bytes):
+        raise TypeError(
+            f"dsn must be a directory path, addresses or an argosy.Database, not {type(dsn).__name__}; to use SQL "
+            "beside the async API, pass the directory and shared=True to both"
+        )
+    is_local = isinstance(dsn, str | PathLike) and not is_address(dsn)
     if tls_dir is not None and is_local:
         raise InterfaceError(
             f"tls_dir applies only to cluster addresses, but {str(dsn)!r} is a data directory; omit tls_dir", "08001"
         )
-    if shared and (dsn == MEMORY or not is_local):
+    if shared and (dsn == MEMORY_PATH or not is_local):
         raise InterfaceError(f"shared=True applies only to a data directory, not to {dsn!r}; omit it", "08001")
 
 
 def _open_database(
-    dsn: str | PathLike[str] | Sequence[str] | Database,
+    dsn: str | PathLike[str] | Sequence[str],
     tls_dir: str | PathLike[str] | None,
     shared: bool,
+    timeout: float,
     stack: ExitStack,
 ) -> Database:
     """Return the database that `dsn` names. It stays open until `stack` is closed."""
-    if isinstance(dsn, Database):
-        return dsn
-    if isinstance(dsn, str) and dsn != MEMORY and is_address(dsn):
-        return stack.enter_context(argosy.connect(dsn.removeprefix(URL_PREFIX), tls_dir=tls_dir))
-    if not isinstance(dsn, str | PathLike):
-        raise NotImplementedError
-    if dsn in (MEMORY, ""):
-        return stack.enter_context(argosy.open(dsn))
-    return directories.acquire(dsn, shared, lambda: argosy.open(dsn), stack)
+    if not isinstance(dsn, str | PathLike) or is_address(dsn):
+        addresses = dsn if isinstance(dsn, Sequence) and not isinstance(dsn, str) else [dsn]
+        seeds = [str(each).removeprefix(URL_PREFIX) for each in addresses]
+        return stack.enter_context(argosy.connect(seeds, tls_dir=tls_dir, timeout=timeout))
+    open_database = partial(argosy.open, dsn, shared=shared, timeout=timeout)
+    if dsn in (MEMORY_PATH, ""):  # The empty path is an error, although its real path is the current directory.
+        return stack.enter_context(open_database())
+    return directories.acquire(dsn, shared, open_database, stack)

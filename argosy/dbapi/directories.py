@@ -22,7 +22,6 @@ from argosy.node.base.errors import DirectoryError, NodeError
 
 Opener = Callable[[], AbstractContextManager[Database]]
 _directories: dict[str, "_Directory"] = {}  # by real path
-os.register_at_fork(after_in_child=_directories.clear)  # The parent's nodes do not run in the child.
 
 
 def acquire(path: str | PathLike[str], shared: bool, open_database: Opener, stack: ExitStack) -> Database:
@@ -107,9 +106,14 @@ class _Directory:
             return
         if is_nested(sys._getframe()):
             arguments = (self._close_if_unused,)
-            threading.Thread(target=self.lock.call, args=arguments, name="argosy end", daemon=False).start()
+            threading.Thread(target=self.lock.call, args=arguments, name="argosy-dbapi-close", daemon=False).start()
         else:
             self.lock.call(self._close_if_unused)
+
+    def forget_after_fork(self) -> None:
+        """Remove the entry in a forked child, unless its database can reconnect. The parent's node is not there."""
+        if not (self._shared and self._users):
+            self._unlist()
 
     def _close_if_unused(self) -> None:
         if not self._users:
@@ -127,8 +131,9 @@ class _Directory:
 
 
 def _has_stopped(database: Database) -> bool:
+    runner = database.runner  # In a forked child this reconnects. A failure there is no reason to close the database.
     try:
-        database.runner.run(_do_nothing())
+        runner.run(_do_nothing())
     except NodeError:
         return True
     return False
@@ -136,3 +141,11 @@ def _has_stopped(database: Database) -> bool:
 
 def _do_nothing() -> Coro[None]:
     yield from ()
+
+
+def _forget_after_fork() -> None:
+    for each in _directories.copy().values():
+        each.forget_after_fork()
+
+
+os.register_at_fork(after_in_child=_forget_after_fork)

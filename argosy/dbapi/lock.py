@@ -10,10 +10,11 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar, TypeVarTuple
 
-from argosy.node.base.fork import fork_registry
+from argosy.node.base.fork import fork_registry, holds_fork_lock
 from argosy.node.base.interrupts import find_frame
 from argosy.node.drivers.blocking import REENTRANT_CALL_MESSAGE
 
+BACKGROUND_THREADS = ("argosy ", "argosy-journal")  # The prefixes of the names of a database's daemon threads.
 T = TypeVar("T")
 Arguments = TypeVarTuple("Arguments")
 
@@ -61,5 +62,11 @@ class NestedCall(RuntimeError):
 
 
 def is_nested(frame: FrameType) -> bool:
-    """Return whether `frame` runs inside a call of any `CallLock` or of a database's driver."""
+    """Return whether `frame` interrupts work that other threads may be waiting for.
+
+    That is a call of any `CallLock` or of a database, or anything that a database's background thread does.
+    """
+    thread = threading.current_thread()
+    if (thread.daemon and thread.name.startswith(BACKGROUND_THREADS)) or holds_fork_lock():
+        return True
     return find_frame(frame) is not None or find_frame(frame, lambda code: code is CallLock.call.__code__) is not None

@@ -110,7 +110,7 @@ def test_last_close_inside_a_call_does_not_block_the_next_connect(tmp_path):
     with closing(dbapi.connect(tmp_path / "data")) as second:
         assert keys(second) == [1]
     for thread in threading.enumerate():
-        if thread.name == "argosy end":
+        if thread.name == "argosy-dbapi-close":
             thread.join()
     assert not is_in_use(tmp_path / "data")
 

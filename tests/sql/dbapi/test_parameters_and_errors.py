@@ -195,7 +195,7 @@ def test_data_directory_keeps_only_committed_rows(tmp_path):
         connection.execute("INSERT INTO t VALUES (2)")
     with closing(dbapi.connect(path)) as connection:
         assert connection.execute("SELECT * FROM t").fetchall() == [(1,)]
-    with argosy.open(path), pytest.raises(dbapi.OperationalError, match="in use|already open") as caught:
+    with argosy.open(path), pytest.raises(dbapi.OperationalError, match=r"in use|already open") as caught:
         dbapi.connect(path)
     assert caught.value.sqlstate == "08001"
 

@@ -5,7 +5,7 @@ PYTHON ?= python3
 VENV ?= .venv
 BIN := $(VENV)/bin
 READY := $(VENV)/.ready
-SOURCES := argosy bench sql_lite_frontend txn ranges node
+SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
 .PHONY: help demo test soak fuzz chaos compiled test-compiled check check-format check-lint check-types check-layers check-tidy fix bench mutants clean
 .DEFAULT_GOAL := help

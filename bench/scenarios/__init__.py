@@ -10,6 +10,7 @@
 - `takeover`: the write outage after the owner of a shared directory is killed.
 - `idle`: the CPU and memory cost of idle ranges.
 - `embedded`: an embedded database compared with SQLite and LMDB.
+- `event_loops`: the async API under asyncio compared with trio.
 - `sql`: embedded SQL compared with SQLite.
 - `policy`: the scheduler on a model of a large cluster.
 - `simulator`: the speed of the simulator.

@@ -57,6 +57,7 @@ check-lint: $(READY)
 	$(BIN)/ruff check --no-cache $(SOURCES) tests
 check-types: $(READY)
 	$(BIN)/mypy --strict --cache-dir $(VENV)/mypy
+	$(BIN)/mypy --strict --cache-dir $(VENV)/mypy --explicit-package-bases examples
 check-layers: $(READY)
 	$(BIN)/lint-imports --no-cache
 check-tidy: $(READY)

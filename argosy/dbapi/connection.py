@@ -406,6 +406,8 @@ class Cursor:
         if result is None:
             result = connection.run_statement(session.execute, operation, parameters)
         self._transaction, self._forks = session.transaction, connection._forks
+        if rows := result.next_nowait():  # `fetchone` can then return the first rows without taking the lock again.
+            self._rows = iter(rows)
         self._result, self.rowcount = result, result.count
 
     def _execute_many(self, operation: str, coroutine: Coro[int]) -> None:
@@ -423,7 +425,7 @@ class Cursor:
         rows = list(islice(self._rows, count))
         while len(rows) != count and not result.exhausted:
             try:
-                batch = iter(result.next_nowait() or self.connection.fetch(result))
+                batch = iter(self.connection.fetch(result))
             except BaseException:
                 self._reset()
                 raise

@@ -27,6 +27,8 @@ def in_child(function):
     if not (pid := os.fork()):
         try:
             function()
+        except SystemExit:
+            raise
         except BaseException:
             traceback.print_exc()
             os._exit(1)

@@ -71,6 +71,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import partial
 from os import PathLike
+from weakref import WeakValueDictionary
 
 import argosy
 from argosy.api.sync import Database
@@ -107,12 +108,11 @@ from argosy.dbapi.types import (
     TimestampFromTicks,
 )
 from argosy.node.base.clock import Clock
-from argosy.node.base.errors import NodeError
+from argosy.node.base.errors import ArgosyError
 from argosy.ranges.routing.router import Router
 from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
 from argosy.sql.session.session import SqlEngine
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
-from argosy.txn.protocol.errors import ArgosyError
 
 __all__ = [
     "BINARY",
@@ -153,6 +153,8 @@ threadsafety = 2
 paramstyle = "qmark"  # `:name` parameters with a mapping also work.
 
 URL_PREFIX = "argosy://"
+# The keys hold the id of a router, which its engine keeps alive.
+_engines: WeakValueDictionary[tuple[int, bool, float], SqlEngine] = WeakValueDictionary()
 
 
 def connect(
@@ -182,18 +184,30 @@ def connect(
     nearest = is_nearest(reads)
     seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
     _check_options(dsn, tls_dir, shared)
-
-    def make_engine(router: Router) -> SqlEngine:
-        engine = SqlEngine(router, nearest, Clock().now)
-        engine.database.timeout = dsn._core.timeout if timeout is None and isinstance(dsn, Database) else seconds
-        return engine
-
     with ExitStack() as stack:
         try:
-            database = dsn if isinstance(dsn, Database) else _open_database(dsn, tls_dir, shared, seconds, stack)
-            return Connection(database, make_engine, stack.pop_all().close, autocommit)
-        except (ArgosyError, NodeError, OSError) as error:
+            if isinstance(dsn, Database):
+                seconds = dsn._core.timeout if timeout is None else seconds
+                return Connection(dsn, partial(_new_engine, nearest, seconds), stack.close, autocommit)
+            database = _open_database(dsn, tls_dir, shared, seconds, stack)
+            return Connection(database, partial(_shared_engine, nearest, seconds), stack.pop_all().close, autocommit)
+        except (ArgosyError, OSError) as error:
             raise translate_connect_error(error) from error
+
+
+def _new_engine(nearest: bool, timeout: float, router: Router) -> SqlEngine:
+    engine = SqlEngine(router, nearest, Clock().now)
+    engine.database.timeout = timeout
+    return engine
+
+
+def _shared_engine(nearest: bool, timeout: float, router: Router) -> SqlEngine:
+    """Return the engine of another connection with the same router and options, or else a new one.
+
+    An engine caches statements and plans. Without them, a connection for one request takes ten times as long.
+    """
+    key = id(router), nearest, timeout
+    return _engines.get(key) or _engines.setdefault(key, _new_engine(nearest, timeout, router))
 
 
 def _check_options(dsn: object, tls_dir: str | PathLike[str] | None, shared: bool) -> None:

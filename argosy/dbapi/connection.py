@@ -17,7 +17,7 @@ from argosy.dbapi import errors
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
 from argosy.dbapi.lock import CallLock, NestedCall
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import NodeError
+from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
@@ -25,7 +25,6 @@ from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import ArgosyError
 
 T = TypeVar("T")
 Row = tuple[Any, ...]
@@ -173,7 +172,7 @@ class Connection:
         was_in_transaction = self.session.transaction is not None
         try:
             self._start_session()
-        except (ArgosyError, NodeError, OSError) as error:
+        except (ArgosyError, OSError) as error:
             raise errors.translate_connect_error(error) from error
         if was_in_transaction:
             self.session.begin()

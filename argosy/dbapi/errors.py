@@ -1,8 +1,7 @@
 """The PEP 249 exception classes, and the mapping from SQLSTATE codes to them."""
 
-from argosy.node.base.errors import NodeError
+from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.sql.base.errors import SqlError
-from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.errors import Unavailable as KvUnavailable
 
 
@@ -112,7 +111,7 @@ def translate_error(error: SqlError | NodeError) -> Error:
     )
 
 
-def translate_connect_error(error: ArgosyError | NodeError | OSError) -> OperationalError:
+def translate_connect_error(error: ArgosyError | OSError) -> OperationalError:
     """Convert a failure to connect to the matching DB-API exception."""
     if isinstance(error, KvUnavailable):
         return Unavailable(str(error), "08001")

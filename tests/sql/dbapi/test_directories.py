@@ -51,6 +51,20 @@ def test_every_spelling_shares_one_node_until_the_last_close(tmp_path, monkeypat
     assert not is_in_use(path)
 
 
+def test_connections_share_cached_plans_but_not_uncommitted_tables(tmp_path):
+    with closing(create(tmp_path)) as first, closing(dbapi.connect(tmp_path)) as second:
+        assert first._engine is second._engine
+        query = "SELECT * FROM t WHERE k = 1"
+        second.execute("DROP TABLE t")
+        second.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
+        second.execute("INSERT INTO t VALUES (1, 'new')")
+        for _ in range(2):
+            assert second.execute(query).fetchall() == [(1, "new")]
+            assert first.execute(query).fetchall() == [(1,)]
+        second.rollback()
+        assert second.execute(query).fetchall() == [(1,)]
+
+
 def test_directory_is_recognized_under_another_real_path(tmp_path):
     with closing(create(tmp_path / "old")):
         (tmp_path / "old").rename(tmp_path / "new")

@@ -19,7 +19,6 @@ from argosy.dbapi.errors import translate_error
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.session.session import SqlEngine
-from argosy.txn.protocol.errors import ArgosyError
 
 
 def address_of(database) -> str:
@@ -311,7 +310,7 @@ def test_fetch_without_result_set_raises(connect):
 def test_exception_class_is_a_connection_attribute_and_prints_its_public_name(connect, name):
     error_class = getattr(dbapi, name)
     assert getattr(connect(), name) is error_class
-    assert issubclass(error_class, ArgosyError) == (name != "Warning")
+    assert issubclass(error_class, argosy.ArgosyError) == (name != "Warning")
     assert traceback.format_exception_only(error_class("why", "00000"))[0].startswith(f"argosy.dbapi.{name}: ")
 
 

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, closing
 from typing import Annotated, Any
 from uuid import UUID
 
-from fastapi import Depends, FastAPI, HTTPException, Request
+from fastapi import Depends, FastAPI, HTTPException, Path, Request
 from fastapi.concurrency import run_in_threadpool
 from fastapi.responses import JSONResponse
 from pydantic import BaseModel, Field
@@ -54,6 +54,7 @@ def request_connection() -> Iterator[dbapi.Connection]:
 
 
 Sql = Annotated[dbapi.Connection, Depends(request_connection)]
+UserId = Annotated[int, Path(ge=0, lt=2**63)]
 app = FastAPI(lifespan=lifespan)
 
 
@@ -74,14 +75,14 @@ async def maybe_written(request: Request, error: Exception) -> JSONResponse:
 
 
 @app.put("/profiles/{user_id}")
-async def put_profile(user_id: int, profile: Profile) -> Profile:
+async def put_profile(user_id: UserId, profile: Profile) -> Profile:
     """Store a profile."""
     await app.state.profiles.put(user_id, profile.model_dump())
     return profile
 
 
 @app.get("/profiles/{user_id}")
-async def get_profile(user_id: int) -> Profile:
+async def get_profile(user_id: UserId) -> Profile:
     """Return a profile."""
     stored = await app.state.profiles.get(user_id)
     if stored is None:

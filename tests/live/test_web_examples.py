@@ -159,6 +159,7 @@ def test_fastapi_service(tmp_path, workers):
         assert server.get("/totals") == totals_of(range(0, 80, 2))
         assert server.get("/profiles/79") == {"email": "79@example.com"}
         assert server.request("GET", "/profiles/80")[0] == 404
+        assert server.request("GET", f"/profiles/{10**700}")[0] == 422
         count = 80
         if workers > 1:
             count += kill_owner_under_load(server, lambda number: order_or_profile(80 + number))

@@ -1,8 +1,7 @@
 """The PEP 249 exception classes, and the mapping from SQLSTATE codes to them."""
 
-from argosy.node.base.errors import NodeError
+from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.sql.base.errors import SqlError
-from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.errors import Unavailable as KvUnavailable
 
 
@@ -10,7 +9,7 @@ class Warning(Exception):
     """The warning class that PEP 249 requires. It is never raised."""
 
 
-class Error(Exception):
+class Error(ArgosyError):
     """The base class of all errors of this driver.
 
     `sqlstate` is the SQLSTATE code. `position` is the 1-based line and column in the statement, or None if the error
@@ -72,6 +71,16 @@ class NotSupportedError(DatabaseError):
     """An unsupported SQL feature (SQLSTATE class 0A)."""
 
 
+def _use_public_name(error_class: type[Exception]) -> None:
+    """Make tracebacks show a class and its subclasses under the name by which programs catch them."""
+    error_class.__module__ = "argosy.dbapi"
+    for subclass in error_class.__subclasses__():
+        _use_public_name(subclass)
+
+
+_use_public_name(Warning)
+_use_public_name(Error)
+
 ERRORS_BY_SQLSTATE: dict[str, type[Error]] = {
     "22023": ProgrammingError,
     "40001": Aborted,
@@ -102,7 +111,7 @@ def translate_error(error: SqlError | NodeError) -> Error:
     )
 
 
-def translate_connect_error(error: ArgosyError | NodeError | OSError) -> OperationalError:
+def translate_connect_error(error: ArgosyError | OSError) -> OperationalError:
     """Convert a failure to connect to the matching DB-API exception."""
     if isinstance(error, KvUnavailable):
         return Unavailable(str(error), "08001")

@@ -5,7 +5,7 @@
     with argosy.open("dir") as db:                      # one node in this process, with the sync API
         db[b"fruit"] = b"apple"
 
-    async with argosy.connect("10.0.0.1:4480") as db:   # a client of a cluster, with the async API (trio)
+    async with argosy.connect("10.0.0.1:4480") as db:   # a client of a cluster, with the async API
         await db.put(b"fruit", b"pear")
 
 `with` returns a `Database` and `async with` an `AsyncDatabase`. Both have the same methods. Keys and values are

@@ -3,7 +3,7 @@
 These classes convert arguments and hand the coroutines of `txn/client/` to a runner from `argosy/runtime/`.
 
 - `sync`: `Database` and `Transaction`.
-- `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for trio.
+- `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for asyncio and trio.
 - `mapping/`: mappings of Python objects, and the encodings of their keys and values.
 - `decorator`: the `transactional` decorator.
 - `retry`: backoff and deadline for retrying aborted transactions.

@@ -1,4 +1,4 @@
-"""The async API for trio: `AsyncDatabase` and `AsyncTransaction`.
+"""The async API for asyncio and trio: `AsyncDatabase` and `AsyncTransaction`.
 
 The methods mirror those of `argosy/api/sync.py`. A transaction's `put` and `delete` are not async, because they only
 buffer the write.
@@ -144,7 +144,7 @@ class AsyncTransaction(AsyncKeyValueBase):
 
 
 class AsyncDatabase(AsyncKeyValueBase):
-    """An open database, which any number of trio tasks may share.
+    """An open database, which any number of tasks may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not
     respond in time. A write raises `OutcomeUnknown` if it may have been applied. Cancelling a task stops further

@@ -27,7 +27,7 @@ def transactional(function: Callable[..., Any]) -> Callable[..., Any]:
     """Let a function whose first argument is a transaction also be called with a database.
 
     Called with a database, the function runs as its own transaction and is retried if it is aborted, as with `db.run`.
-    Called with a transaction, it becomes part of that transaction. Under trio, decorate an `async def` function and
+    Called with a transaction, it becomes part of that transaction. In async code, decorate an `async def` function and
     await the call.
 
     The decorator does not work on methods, whose first argument is `self`. Use `db.run(self.method, ...)` instead.

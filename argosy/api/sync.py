@@ -2,7 +2,7 @@
 
 Keys and values are passed as bytes or str (encoded as UTF-8), and returned as bytes. Each method builds a coroutine
 from `txn/client/` and hands it to a `Runner`, which drives either an embedded node or a connection to a cluster.
-`argosy/api/asynchronous.py` has the same API for trio.
+`argosy/api/asynchronous.py` has the same API for asyncio and trio.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -57,7 +57,7 @@ def run(target: Target, **options: Any) -> None:
     sources = list(_script_sources(**options))
     with target.open_database(create=True) as database:
         shell = _make_shell(database, options["mode"])
-        _describe_connection(shell, target, data is not None, tls_dir)
+        _describe_connection(shell, target)
         if not sources and shell.screen.interactive:
             _run_interactive(shell, target.name)
             return
@@ -67,10 +67,10 @@ def run(target: Target, **options: Any) -> None:
         sys.exit(EXIT_INTERRUPTED if shell.canceller.interrupts else 1)
 
 
-def _describe_connection(shell: "Shell", target: str, is_embedded: bool, tls_dir: str | None) -> None:
+def _describe_connection(shell: "Shell", target: Target) -> None:
     from argosy.sql.shell.shell import ConnectionInfo
 
-    shell.connection = ConnectionInfo(target, is_embedded, tls_dir)
+    shell.connection = ConnectionInfo(target.name, target.data is not None, target.tls_dir)
 
 
 def _run_interactive(shell: "Shell", target: str) -> None:

@@ -24,7 +24,7 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
         reason = f"a concurrent transaction {change} after this transaction read it" if error.key else str(error)
         raise SqlError("40001", reason, hint="nothing was written; retry the transaction") from error
     except OutcomeUnknown as error:
-        raise SqlError("40003", str(error), hint="check whether the writes were applied before retrying") from error
+        raise SqlError("40003", str(error)) from error
     except Unavailable as error:
         raise SqlError("08006", str(error)) from error
     except BadInput as error:

@@ -16,7 +16,7 @@ from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.formats import FORMATTERS
 from argosy.sql.shell.console.splitter import is_command
 from argosy.sql.shell.meta_commands import COMMANDS
-from argosy.sql.shell.transfer.exporter import OVERWRITE
+from argosy.sql.shell.transfer.exporter import LEADING_OPTIONS
 from argosy.sql.storage.catalog import Table
 
 FILE_COMMANDS = ("\\i", "\\o", ".import", ".export")
@@ -51,7 +51,7 @@ class SqlCompleter(Completer):
         name, space, rest = before.partition(" ")
         if not space:
             yield from _complete_prefix(name, COMMANDS)
-        elif name in FILE_COMMANDS and " " not in (file := OVERWRITE.sub("", rest, count=1)):
+        elif name in FILE_COMMANDS and " " not in (file := LEADING_OPTIONS.sub("", rest, count=1)):
             yield from self._files.get_completions(Document(file), event)
         elif name == ".mode":
             yield from _complete_prefix(rest, FORMATTERS)

@@ -18,7 +18,7 @@ from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.psql_copy.formats import RowReader, RowWriter
 from argosy.sql.shell.psql_copy.syntax import Copy, CopyOptions, parse_copy
 from argosy.sql.shell.transfer.context import TransferContext
-from argosy.sql.shell.transfer.exporter import _atomic_write
+from argosy.sql.shell.transfer.exporter import atomic_write
 from argosy.sql.shell.transfer.formula_guard import FormulaGuard
 from argosy.sql.storage.catalog import Column, Table, all_tables
 
@@ -59,7 +59,7 @@ def _copy_to(context: TransferContext, copy: Copy, path: Path | None) -> int:
     if path is None:
         context.screen.show_script(chunks(lambda *_: None))
         return count
-    with _atomic_write(path) as output, lazy_progress(context.screen, "writing") as progress:
+    with atomic_write(path) as output, lazy_progress(context.screen, "writing") as progress:
         output.reconfigure(encoding=copy.options.encoding)  # type: ignore[attr-defined]
         try:
             output.writelines(chunks(progress))

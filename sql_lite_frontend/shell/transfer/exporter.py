@@ -70,7 +70,7 @@ def export_rows(context: TransferContext, argument: str) -> None:
     result = context.run(context.session.execute(_query_text(context, source)))
     if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
         raise ShellError(f"two columns are named {duplicates[0]}", "give them different names with SELECT … AS …")
-    with _atomic_write(path) as output:
+    with atomic_write(path) as output:
         count = _write(context, output, formatter, result, guard)
     context.screen.print_status(f"exported {format_row_count(count)} to {path}")
     if guard is not None:
@@ -110,7 +110,7 @@ def _write(
 
 
 @contextmanager
-def _atomic_write(path: Path) -> Iterator[TextIO]:
+def atomic_write(path: Path) -> Iterator[TextIO]:
     """Yield a temporary file that replaces `path` if the block succeeds, and is deleted otherwise."""
     target = path.resolve()
     temporary = target.with_name(f".{target.name}.{os.getpid()}")

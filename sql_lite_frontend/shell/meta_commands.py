@@ -143,13 +143,8 @@ def _include(shell: "Shell", argument: str) -> None:
 
 HELP_HEADER = "A statement ends with ; and can span lines. A command takes one line:"
 HELP_FOOTER = f"""\
-.import reads .csv, .tsv, and .jsonl, .ndjson or .json with one object per line. .export also writes .md.
-  OPTIONS are {importer.OPTIONS}, in this order.
-  For an existing table, the first line of a .csv or .tsv file is a header if it names any of the table's columns.
-  A missing table is created with inferred types. Its key is the first unique column, or else the line number.
-  An empty field is NULL, and "" is empty text. With NULL 'NA', the field NA is NULL too.
-  Each batch of rows is its own transaction.
-  A bad row is skipped and reported with its line and reason. The exit status is then 1.
+{importer.HELP}
+.export writes .csv, .tsv, .md, and .jsonl, .ndjson or .json with one object per line.
 The prompt is => when ready, -> inside a statement, *=> in a transaction, and !=> in a failed transaction.
 Ctrl-C cancels a statement, and Ctrl-D exits. FILE and TABLE can be quoted.
 """

@@ -5,27 +5,38 @@ repeatedly until a single row fails.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
-from argosy.sql.base.types import Type
 from argosy.sql.shell.console.arguments import quote_name
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import ProgressBar
+from argosy.sql.shell.transfer.batch import RowBatch
+from argosy.sql.shell.transfer.columns.converter import ColumnConverter, Rows, convert_batch
 from argosy.sql.shell.transfer.context import TransferContext
-from argosy.sql.shell.transfer.converter import RowConverter, Rows
-from argosy.sql.shell.transfer.file_readers import RowBatch, RowReader
-from argosy.sql.shell.transfer.schema_inference import is_line_column, normalize_name
-from argosy.sql.storage.catalog import Column, Table
+from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import format_key, is_key_too_long
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.txn.protocol.errors import ArgosyError
 
 ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # The SQLSTATE classes of errors that a single row can cause.
 REPORTED_REJECTS_MAX = 20  # Further rejected rows are only counted.
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """The table of an import, and a converter for each column that the file fills.
+
+    If `key_offset` is not None, the key is not in the file, and is the line number plus this offset.
+    """
+
+    table: Table
+    converters: Sequence[ColumnConverter]
+    key_offset: int | None
 
 
 class Loader:
@@ -35,18 +46,16 @@ class Loader:
     last line of a batch whose commit outcome is unknown.
     """
 
-    def __init__(
-        self, context: TransferContext, path: Path, reader: RowReader, table: Table, null: str, progress: ProgressBar
-    ) -> None:
-        """Prepare the INSERT statement. Raises `ShellError` if the file's columns do not match the table."""
+    def __init__(self, context: TransferContext, path: Path, destination: Destination, progress: ProgressBar) -> None:
         self._context = context
         self._path = path
-        self._reader = reader
-        self._table = table
+        self._table = table = destination.table
+        self._converters = destination.converters
+        self._key_offset = destination.key_offset
         self._progress = progress
-        columns, self._line_columns = _match_columns(reader.columns, table)
-        self._converter = RowConverter(columns, reader.typed, null)
-        insert_columns = [*self._line_columns, *(each.name for each in columns)]
+        insert_columns = [each.column.name for each in self._converters]
+        if self._key_offset is not None:
+            insert_columns.insert(0, table.column_names(table.primary_key))
         column_names = [each.name for each in table.columns]
         self._key_positions = [
             insert_columns.index(column_names[position]) if column_names[position] in insert_columns else -1
@@ -59,8 +68,8 @@ class Loader:
         self.ambiguous_lines: tuple[int, int] | None = None
         self.rejected: Counter[str] = Counter()
 
-    def run(self, first_line: int) -> None:
-        """Load the file from `first_line` on.
+    def run(self, batches: Iterable[RowBatch], first_line: int) -> None:
+        """Load the batches, which start at `first_line`.
 
         Raises `ShellError` at the end if rows were rejected. An error that interrupts the import is re-raised after the
         progress has been reported.
@@ -68,9 +77,9 @@ class Loader:
         clock = self._context.clock
         started = clock.now()
         self.last_line = max(first_line - 1, 0)
-        exact = any(each.type is Type.NUMERIC for each in self._table.columns)
         try:
-            for batch in self._reader.batches(first_line, exact):
+            for batch in batches:
+                self._context.raise_if_cancelled()
                 self._load_batch(batch)
                 self._progress.update(batch.bytes_read, format_row_count(self.imported))
         except (ArgosyError, NodeError, OSError, ShellError, KeyboardInterrupt):
@@ -98,7 +107,11 @@ class Loader:
             self._progress.log(
                 f"Lines {first:,} to {last:,} may have been imported too. If so, resuming rejects them as duplicates."
             )
-        self._progress.log(f"To resume, repeat the command with FROM LINE {self.last_line + 1}.")
+        offset = "" if self._key_offset is None else f" KEY OFFSET {self._key_offset}"
+        self._progress.log(f"To resume, repeat the command with FROM LINE {self.last_line + 1}{offset}.")
+
+    def _warn(self, line: int, message: str) -> None:
+        self._progress.log(f"{self._path}:{line}: warning: {message}")
 
     def _reject(self, line: int, reason: str, category: str = "invalid value") -> None:
         self.rejected[category] += 1
@@ -111,10 +124,12 @@ class Loader:
     def _load_batch(self, batch: RowBatch) -> None:
         for line, reason in batch.rejected:
             self._reject(line, reason, "malformed row")
-        lines, rows = self._converter.convert(batch, self._reject)
-        if self._line_columns:
-            rows = [(line, *row) for line, row in zip(lines, rows, strict=True)]
-        self._write(lines, rows)
+        if not batch.lines:
+            return
+        lines, columns = convert_batch(self._converters, batch, self._reject, self._warn)
+        if (offset := self._key_offset) is not None:
+            columns.insert(0, [line + offset for line in lines])
+        self._write(lines, list(zip(*columns, strict=True)))
 
     def _write(self, lines: Sequence[int], rows: Rows) -> None:
         """Insert the rows in line order, rejecting bad ones. Raises errors that no row caused."""
@@ -167,31 +182,3 @@ class Loader:
                 remaining.append(position)
                 existing.add(key)
         return remaining
-
-
-def _match_columns(header: Sequence[str], table: Table) -> tuple[list[Column], list[str]]:
-    """Match the file's columns to the table's. Raises `ShellError` if they do not fit.
-
-    Returns the matched columns in file order, and a list with the name of the line number column, if there is one to
-    fill.
-    """
-    by_name = {each.name: each for each in table.columns}
-    columns: list[Column] = []
-    for number, field_name in enumerate(header, 1):
-        normalized = normalize_name(field_name) or f"column{number}"
-        column = by_name.get(field_name) or by_name.get(normalized)
-        if column is None:
-            hint = (
-                f"the table's columns are: {', '.join(by_name)}; if the first line of a CSV file is a row, add NO "
-                "HEADER after the table name"
-            )
-            raise ShellError(f"table {table.name} has no column {normalized}", hint)
-        columns.append(column)
-    if len(set(map(id, columns))) < len(columns):
-        raise ShellError(f"two columns of the file map to the same column of table {table.name}")
-    missing = [each.name for each in table.columns if each not in columns and each.not_null and not each.default]
-    if len(missing) == 1 and is_line_column(table, missing[0]):
-        return columns, missing
-    if missing:
-        raise ShellError(f"column {missing[0]} is NOT NULL and has no default, but the file does not have it")
-    return columns, []

@@ -2,7 +2,8 @@
 
 import pytest
 
-from argosy.sql.shell.transfer import file_readers, loader
+from argosy.sql.shell.transfer import loader
+from argosy.sql.shell.transfer.reading import lines as line_reader
 from tests.sql.shell.import_output import import_succeeded, rejected_lines
 
 
@@ -72,7 +73,7 @@ def test_inferred_type_loses_no_information(shell, load, cells, type_name):
 
 
 def test_type_inference_reads_all_rows(shell, load):
-    rows = 2 * file_readers.BATCH_ROWS
+    rows = 2 * line_reader.BATCH_ROWS
     assert import_succeeded(
         load("f.csv", "k,v\n" + "".join(f"{number},{number}\n" for number in range(rows)) + f"{rows},x\n", "t")
     )
@@ -229,8 +230,7 @@ def test_json_numbers_keep_their_digits(shell, load):
 
 @pytest.mark.parametrize("batch", [100, 4_000])
 def test_bad_rows_are_reported_and_good_rows_imported(shell, load, monkeypatch, batch):
-    monkeypatch.setattr(file_readers, "READ_CHUNK_ROWS", 2)
-    monkeypatch.setattr(file_readers, "BATCH_ROWS", batch // 50)
+    monkeypatch.setattr(line_reader, "BATCH_ROWS", batch // 50)
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT NOT NULL, n NUMERIC(3, 1))")
     shell.rows("INSERT INTO t VALUES (5, 'old', 1)")
     text = 'k,v,n\n1,"two\nlines",1\nx,a,1\n2,a\n3,,1\n4,a,1000\n5,new,1\n6,a,2\n6,b,2\n7,"a"b,1\n8,"",3\n'

@@ -5,7 +5,8 @@ import signal
 import pytest
 
 from argosy.node.base.errors import DiskError
-from argosy.sql.shell.transfer import file_readers
+from argosy.sql.shell.transfer.reading import lines as line_reader
+from argosy.sql.shell.transfer.reading.csv_reader import CsvReader
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.sql.shell.import_output import import_succeeded, rejected_lines
 
@@ -42,9 +43,8 @@ def test_oversized_field_and_unclosed_quote_are_rejected(shell, load):
 
 
 def test_oversized_line_stops_the_import(shell, load, monkeypatch):
-    monkeypatch.setattr(file_readers, "LINE_CHARACTERS_MAX", 100)
-    monkeypatch.setattr(file_readers, "READ_CHUNK_ROWS", 1)
-    monkeypatch.setattr(file_readers, "BATCH_ROWS", 1)
+    monkeypatch.setattr(line_reader, "LINE_CHARACTERS_MAX", 100)
+    monkeypatch.setattr(line_reader, "BATCH_ROWS", 1)
     shell.rows("CREATE TABLE t (k TEXT PRIMARY KEY)")
     stderr = load("f.csv", f"k\n1\n{'x' * 200}\n", "t")
     assert "line 3 has more than 100 characters" in stderr and "repeat the command with FROM LINE 3." in stderr
@@ -53,8 +53,7 @@ def test_oversized_line_stops_the_import(shell, load, monkeypatch):
 @pytest.fixture
 def five_batches(shell, monkeypatch):
     """Create a table. Returns the text of a five-batch file, and a function that makes the third batch fail."""
-    monkeypatch.setattr(file_readers, "READ_CHUNK_ROWS", 2)
-    monkeypatch.setattr(file_readers, "BATCH_ROWS", 2)
+    monkeypatch.setattr(line_reader, "BATCH_ROWS", 2)
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     database = shell.engine.database
     original, batches = database.run, iter(range(1, 100))
@@ -101,14 +100,14 @@ def test_interrupted_import_reports_rows_rejected_so_far(shell, load, five_batch
 
 def test_read_error_stops_the_import_with_a_resume_hint(shell, load, five_batches, monkeypatch):
     text, _ = five_batches
-    original = file_readers.CsvReader.batches
+    original = CsvReader.batches
 
     def failing_batches(self, *args):
         batches = original(self, *args)
         yield next(batches)
         raise OSError(5, "Input/output error")
 
-    monkeypatch.setattr(file_readers.CsvReader, "batches", failing_batches)
+    monkeypatch.setattr(CsvReader, "batches", failing_batches)
     stderr = load("f.csv", text, "t FROM LINE 5")
     assert (
         "Imported 0 rows, up to line 4." in stderr
@@ -133,9 +132,8 @@ def test_rows_with_unknown_outcome_are_reported(shell, load, five_batches, failu
 
 
 def test_ctrl_c_during_inference_creates_no_table(shell, load, monkeypatch):
-    monkeypatch.setattr(file_readers, "READ_CHUNK_ROWS", 1)
-    monkeypatch.setattr(file_readers, "BATCH_ROWS", 1)
-    original, read = file_readers.CsvReader.batches, []
+    monkeypatch.setattr(line_reader, "BATCH_ROWS", 1)
+    original, read = CsvReader.batches, []
 
     def interrupted_batches(self, *args):
         for batch in original(self, *args):
@@ -143,7 +141,7 @@ def test_ctrl_c_during_inference_creates_no_table(shell, load, monkeypatch):
             read.append(batch)
             yield batch
 
-    monkeypatch.setattr(file_readers.CsvReader, "batches", interrupted_batches)
+    monkeypatch.setattr(CsvReader, "batches", interrupted_batches)
     assert "57014" in load("f.csv", "k\n1\n2\n", "t")
     assert len(read) == 1
     assert shell.rows("SHOW TABLES") == []

@@ -1,0 +1,283 @@
+"""Conversion of a file's raw values to the SQL values of a table's columns.
+
+A column in SQL's own format is converted in bulk, which is fast. Otherwise it is converted value by value.
+
+An empty CSV field is NULL. Empty text is NULL too, except in TEXT and BLOB columns. A key that a JSON object lacks is
+the column's default. A timestamp with a time zone is converted to UTC. A value that does not fit rejects its row.
+"""
+
+import base64
+import json
+import re
+from collections.abc import Callable, Sequence
+from datetime import date, datetime, time
+from decimal import Decimal
+from math import isfinite
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.base.values import (
+    CASTS,
+    INTEGER_MAX,
+    INTEGER_MIN,
+    NUMERIC_DIGITS_MAX,
+    SQL_TYPES,
+    check_integer,
+    check_parameter,
+    check_real,
+    to_text,
+)
+from argosy.sql.planner.dml import column_default
+from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL, SHOWN_CHARS_MAX, RowBatch, show
+from argosy.sql.shell.transfer.columns.dates import ISO_DATES, read_timestamp, to_utc
+from argosy.sql.shell.transfer.columns.formats import ColumnFormat
+from argosy.sql.shell.transfer.columns.numbers import read_number
+from argosy.sql.shell.transfer.columns.profile import TIME_TYPES
+from argosy.sql.storage.catalog import Column
+
+# Matches Argosy's x'00ff' and PostgreSQL's \x00ff.
+BLOB_PATTERN = re.compile(r"[xX]'((?:[0-9a-fA-F]{2})*)'|\\x((?:[0-9a-fA-F]{2})*)")
+# In a column with missing values, pandas writes 1 as 1.0. Three zeros do not match, because 1.000 may mean 1000.
+ZERO_FRACTION = re.compile(r"(?<=[0-9])\.(?:00?|0{4,})\Z")
+ISO_TIMESTAMPS = re.compile(r"(?:[0-9]{4}-[0-9]{2}-[0-9]{2}[ T].*+\n)*+")
+BOOLEAN_WORDS = dict.fromkeys(("true", "t", "yes", "y", "on", "1", "1.0"), True) | dict.fromkeys(
+    ("false", "f", "no", "n", "off", "0", "0.0"), False
+)
+Report = Callable[[int, str], None]  # Receives a line and a message about it.
+Rows = list[tuple[Any, ...]]
+
+
+class ColumnConverter:
+    """A converter from the file's column at `position` to a column of the table.
+
+    `typed` is true if the file's values have types, as in JSON. `null` is an additional text that stands for NULL.
+    """
+
+    def __init__(self, position: int, column: Column, column_format: ColumnFormat, typed: bool, null: str) -> None:
+        self.position, self.column = position, column
+        self._format, self._typed = column_format, typed
+        self._default = column_default(column).value
+        self._special_values: dict[str, str | None] = dict.fromkeys(("", null, EMPTY_TEXT, QUOTED_NULL))
+        if column.type in (Type.TEXT, Type.BLOB):
+            self._special_values |= {EMPTY_TEXT: "", QUOTED_NULL: null}
+        self._rounding_reported = False
+
+    def convert(self, raw: Sequence[Any], errors: dict[int, str]) -> Sequence[Any]:
+        """Return the SQL values. The reason for each bad value is stored in `errors` under its position."""
+        special = self._special_values
+        if not self._typed and not special.keys().isdisjoint(raw):
+            raw = list(map(special.get, raw, raw))
+        try:
+            return self._convert_in_bulk(raw)
+        except (ValueError, KeyError, SqlError):
+            pass
+        values = []
+        for position, each in enumerate(raw):
+            try:
+                values.append(self._convert_cell(each))
+            except SqlError as error:
+                errors.setdefault(position, error.message)
+                values.append(None)
+        return values
+
+    def report_rounding(self, lines: Sequence[int], values: Sequence[Any], warn: Report) -> None:
+        """Warn, once, of a value that has more decimal places than its NUMERIC(p, s) column keeps."""
+        column = self.column
+        if not column.digits or self._rounding_reported:
+            return
+        for line, value in zip(lines, values, strict=True):
+            places = 0 if value is None else -value.as_tuple().exponent
+            if places > column.scale and any(value.as_tuple().digits[column.scale - places :]):
+                self._rounding_reported = True
+                warn(
+                    line, f"column {column.name} rounds {value:f} and any later values to {column.scale} decimal places"
+                )
+                return
+
+    def _convert_in_bulk(self, values: Sequence[Any]) -> Sequence[Any]:
+        """Convert values in SQL's own format. Raises an error if one needs `_convert_cell`."""
+        sql_type, non_null = self.column.type, values
+        python_types = set(map(type, values))
+        if type(None) in python_types:
+            if self.column.not_null:
+                raise ValueError
+            python_types.remove(type(None))
+            non_null = [each for each in values if each is not None]
+        if python_types == {str} and sql_type in COLUMN_PARSERS and self._format.mark != ",":
+            converted = COLUMN_PARSERS[sql_type](non_null)
+        elif len(python_types) == 1 and SQL_TYPES.get(*python_types) is sql_type and sql_type is not Type.NUMERIC:
+            converted = list(map(check_parameter, non_null))
+        else:
+            raise ValueError
+        if len(non_null) == len(values):
+            return converted
+        remaining = iter(converted)
+        return [None if each is None else next(remaining) for each in values]
+
+    def _convert_cell(self, raw: Any) -> Any:
+        """Convert one value. Raises a `SqlError` that names the column."""
+        column = self.column
+        try:
+            value = self._default if raw is MISSING else None if raw is None else self._convert_value(raw)
+        except SqlError as error:
+            raise SqlError(error.state, f"column {column.name}: {error.message}") from None
+        if value is None and column.not_null:
+            raise SqlError("23502", f"column {column.name} cannot be NULL")
+        return value
+
+    def _convert_value(self, value: Any) -> Any:
+        sql_type = self.column.type
+        if isinstance(value, str):
+            return self._parse_text(value)
+        if isinstance(value, list | dict):
+            return self._parse_text(_json_text(value))
+        source_type = SQL_TYPES[type(value)]
+        if sql_type is Type.TEXT:
+            return to_text(value)
+        if source_type in NUMBER_TYPES and sql_type in NUMBER_TYPES:
+            if source_type is Type.REAL:
+                check_real(value)
+            elif source_type is Type.INTEGER and sql_type is not Type.NUMERIC:
+                check_integer(value)
+            converted = _to_numeric(str(value)) if sql_type is Type.NUMERIC else CASTS[sql_type](value)
+            if converted == value or (source_type is not Type.INTEGER and sql_type is not Type.INTEGER):
+                return converted
+        elif source_type in NUMBER_TYPES and sql_type in TIME_TYPES:
+            return self._parse_text(str(value))
+        elif sql_type is Type.BOOLEAN and value in (0, 1):
+            return bool(value)
+        raise SqlError("22P02", f"{str(value)[:SHOWN_CHARS_MAX]} is not a valid {sql_type} value")
+
+    def _parse_text(self, text: str) -> Any:
+        sql_type = self.column.type
+        try:
+            text.encode()
+            if sql_type is Type.TEXT:
+                return text
+            if sql_type is Type.BLOB:
+                return base64.b64decode(text, validate=True) if self._typed else _parse_blob(text)
+            if not text.strip():
+                return None
+            if sql_type is Type.BOOLEAN:
+                return BOOLEAN_WORDS[text.strip().lower()]
+            return self._parse_time(text) if sql_type in TIME_TYPES else self._parse_number(text)
+        except UnicodeEncodeError:
+            raise SqlError("22P02", "the text is not valid UTF-8") from None
+        except (ValueError, KeyError):
+            raise SqlError("22P02", f"{show(text)} is not a valid {sql_type} value") from None
+
+    def _parse_number(self, text: str) -> Any:
+        sql_type, mark = self.column.type, self._format.mark
+        number = read_number(text, mark or ".") or (None if mark else read_number(text, ","))
+        if number is None and mark == ",":
+            raise SqlError("22P02", f"{show(text)} is not a valid {sql_type} value with a decimal comma")
+        if sql_type is Type.NUMERIC:
+            return _to_numeric(number or text)
+        try:
+            return CASTS[sql_type](
+                ZERO_FRACTION.sub("", number) if number and sql_type is Type.INTEGER else number or text
+            )
+        except SqlError as error:
+            if error.state == "22P02":
+                raise ValueError from None
+            raise
+
+    def _parse_time(self, text: str) -> date:
+        timestamp = read_timestamp(text, self._format.order, self._format.epoch)
+        if timestamp is None:
+            raise ValueError
+        if self.column.type is Type.TIMESTAMP:
+            return to_utc(timestamp)
+        if timestamp.time() != time() and (":" in text or not self._format.epoch):
+            raise SqlError("22P02", f"{show(text)} is not a valid DATE value, because it has a time of day")
+        return timestamp.date()
+
+
+def convert_batch(
+    converters: Sequence[ColumnConverter], batch: RowBatch, reject: Report, warn: Report
+) -> tuple[Sequence[int], list[Sequence[Any]]]:
+    """Return the lines and the columns of the valid rows. Calls `reject` for the other rows."""
+    errors: dict[int, str] = {}
+    columns = [each.convert(batch.columns[each.position], errors) for each in converters]
+    for converter, values in zip(converters, columns, strict=True):
+        converter.report_rounding(batch.lines, values, warn)
+    if not errors:
+        return batch.lines, columns
+    for position in sorted(errors):
+        reject(batch.lines[position], errors[position])
+    valid = [each for each in range(len(batch.lines)) if each not in errors]
+    return [batch.lines[each] for each in valid], [[values[each] for each in valid] for values in columns]
+
+
+def _json_text(value: Any) -> str:
+    """Return a nested JSON value as text. `json.dumps` cannot write a `Decimal` with all its digits."""
+    try:
+        return json.dumps(value, ensure_ascii=False)
+    except TypeError:
+        pass
+    try:
+        if isinstance(value, dict):
+            return "{" + ", ".join([f"{_json_text(key)}: {_json_text(each)}" for key, each in value.items()]) + "}"
+        return "[" + ", ".join(map(_json_text, value)) + "]" if isinstance(value, list) else str(value)
+    except RecursionError:
+        raise SqlError("54001", "the JSON value is nested too deeply") from None
+
+
+def _parse_blob(text: str) -> bytes:
+    match = BLOB_PATTERN.fullmatch(text)
+    return bytes.fromhex(match[1] or match[2] or "") if match else text.encode()
+
+
+def _to_numeric(text: str) -> Decimal:
+    value: Decimal = CASTS[Type.NUMERIC](text)
+    if len(text) > NUMERIC_DIGITS_MAX and value != Decimal(text):
+        raise SqlError("22003", f"{show(text)} has more than the {NUMERIC_DIGITS_MAX} digits that NUMERIC keeps")
+    return value
+
+
+def _check_number_syntax(values: Sequence[str]) -> Sequence[str]:
+    """Return `values`. Raises `ValueError` for characters that Python accepts in numbers but SQL does not."""
+    joined = "".join(values)
+    if "_" in joined or not joined.isascii():
+        raise ValueError
+    return values
+
+
+def _parse_integers(values: Sequence[str]) -> list[int]:
+    converted = list(map(int, _check_number_syntax(values)))
+    if min(converted) < INTEGER_MIN or max(converted) > INTEGER_MAX:
+        raise ValueError
+    return converted
+
+
+def _parse_reals(values: Sequence[str]) -> list[float]:
+    converted = list(map(float, _check_number_syntax(values)))
+    if not all(map(isfinite, converted)):
+        raise ValueError
+    return converted
+
+
+def _check_texts(values: Sequence[str]) -> Sequence[str]:
+    joined = "".join(values)
+    if not joined.isascii():
+        joined.encode()
+    return values
+
+
+def _check_shape(pattern: re.Pattern[str], values: Sequence[str]) -> Sequence[str]:
+    """Return `values`, or raise `ValueError` if they do not match. `fromisoformat` would misread epoch numbers."""
+    if not pattern.fullmatch("\n".join(values) + "\n"):
+        raise ValueError
+    return values
+
+
+COLUMN_PARSERS: dict[Type, Callable[[Sequence[str]], Sequence[Any]]] = {
+    Type.INTEGER: _parse_integers,
+    Type.REAL: _parse_reals,
+    Type.TEXT: _check_texts,
+    Type.BOOLEAN: lambda values: list(map(BOOLEAN_WORDS.__getitem__, map(str.lower, values))),
+    Type.DATE: lambda values: list(map(date.fromisoformat, _check_shape(ISO_DATES, values))),
+    Type.TIMESTAMP: lambda values: list(map(to_utc, map(datetime.fromisoformat, _check_shape(ISO_TIMESTAMPS, values)))),
+    Type.NUMERIC: lambda values: list(map(_to_numeric, values)),
+}

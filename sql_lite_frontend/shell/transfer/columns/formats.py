@@ -1,0 +1,192 @@
+"""The decision of each column's type and format, from the evidence of the whole file.
+
+A column's own values decide its decimal mark and its date order. If they cannot, the other columns do, provided that
+they agree. Otherwise `ShellError` names the value with two readings and the option that settles it. An inferred type
+never changes a value: a column stays TEXT unless one type keeps all its values.
+"""
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.transfer.batch import show
+from argosy.sql.shell.transfer.columns.dates import read_timestamp
+from argosy.sql.shell.transfer.columns.numbers import OTHER_MARK, read_number
+from argosy.sql.shell.transfer.columns.profile import TIME_TYPES, ColumnProfile
+from argosy.sql.shell.transfer.options import Options
+
+LABEL_NAME = re.compile(r"(?:^|_)(?:ver|release|rev|revision|section|chapter|clause|code)s?(?:_|$)|version")
+ORDER_WORDS = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
+
+
+@dataclass(frozen=True, slots=True)
+class ColumnFormat:
+    """The type of a column and the way to read its text.
+
+    `mark` is the decimal mark. If it is empty, each number has only one reading. `order` and `epoch` are the arguments
+    of `read_timestamp`. `summary` describes a format other than SQL's own, and `note` explains an unexpected type.
+    """
+
+    type: Type
+    mark: str = "."
+    order: str = ""
+    epoch: str = ""
+    summary: str = ""
+    note: str = ""
+
+
+class FormatChooser:
+    """The chooser of formats for the columns of one file. `delimiter` is empty for JSON."""
+
+    def __init__(self, file: str, profiles: Sequence[ColumnProfile], options: Options, delimiter: str) -> None:
+        self._file, self._options, self._delimiter = file, options, delimiter
+        numeric = [each for each in profiles if each.text is None and not each.numbers.doubtful]
+        self._marks = {mark for each in numeric for mark in each.numbers.only}
+        # Values such as 1,2 in a TEXT column may be lists. They cast doubt on 1.234, but they do not settle it.
+        self._sure_marks = {mark for each in numeric if each.declared is not Type.TEXT for mark in each.numbers.only}
+        self._orders = {order for each in profiles if each.text is None for order in each.dates.only}
+
+    def choose(self, name: str, profile: ColumnProfile) -> ColumnFormat:
+        """Return the format of a column. Raises `ShellError` if its values can be read in two ways."""
+        declared = profile.declared
+        if declared in NUMBER_TYPES:
+            mark = self._decimal_mark(name, profile)
+            return ColumnFormat(declared, mark, summary=_describe_mark(mark, profile))
+        if declared in TIME_TYPES:
+            return self._time_format(name, profile, declared)
+        if declared is not None:
+            return ColumnFormat(declared)
+        numbers, dates = profile.numbers, profile.dates
+        if not profile.has_one_kind():
+            mostly_typed = profile.text and (numbers.seen or dates.seen) and self._delimiter
+            return _text(name, profile, profile.text or "", "is not a number or date") if mostly_typed else TEXT
+        if profile.marker:
+            return TEXT
+        if profile.has_booleans:
+            return ColumnFormat(Type.BOOLEAN)
+        return self._infer_number(name, profile) if numbers.seen else self._infer_time(name, profile)
+
+    def _infer_number(self, name: str, profile: ColumnProfile) -> ColumnFormat:
+        numbers, given = profile.numbers, self._options.decimal if self._delimiter else "."
+        if misfit := numbers.only.get(OTHER_MARK[given or "."]) if given or len(numbers.only) > 1 else None:
+            return _text(name, profile, misfit, "has another decimal mark")
+        if numbers.doubtful and not numbers.has_fraction:
+            return _text(name, profile, numbers.doubtful, "may be a code rather than a number")
+        mark = given or self._decimal_mark(name, profile)
+        sql_type = numbers.sql_type(mark)
+        if sql_type is Type.TEXT or (numbers.has_significant_zeros() and LABEL_NAME.search(name)):
+            return TEXT
+        return ColumnFormat(sql_type, mark, summary=_describe_mark(mark, profile))
+
+    def _decimal_mark(self, name: str, profile: ColumnProfile) -> str:
+        only, either = profile.numbers.only, profile.numbers.either
+        if self._options.decimal:
+            return self._options.decimal
+        if len(only) == 1:
+            return next(iter(only))
+        if not either:
+            return "" if only else "."
+        if not only and (mark := self._mark_of_file(profile)):
+            return mark
+        value = next(iter(either.values()))
+        raise self._ambiguity(
+            name,
+            profile,
+            value,
+            f"may be {read_number(value, '.')} or {read_number(value, ',')}",
+            "add DECIMAL '.' if the file has decimal points, or DECIMAL ',' if it has decimal commas",
+        )
+
+    def _mark_of_file(self, profile: ColumnProfile) -> str:
+        """Return the decimal mark for a column that shows none itself, or empty text if the file does not show it."""
+        delimiter, declared, ambiguous = self._delimiter, profile.declared, set(profile.numbers.either)
+        # Spreadsheets separate fields with semicolons in the countries where 950 and 12.500 are both whole numbers.
+        if self._marks == self._sure_marks == {"."}:
+            return "" if delimiter == ";" and "." in ambiguous and profile.numbers.has_integer else "."
+        if self._marks == self._sure_marks == {","} and (delimiter != "," or ambiguous == {","}):
+            return ","
+        if ambiguous == {"."} and delimiter != ";" and "," not in self._marks:
+            return "."
+        return (
+            "."
+            if ambiguous == {","} and declared is Type.INTEGER and delimiter == "," and "," not in self._marks
+            else ""
+        )
+
+    def _infer_time(self, name: str, profile: ColumnProfile) -> ColumnFormat:
+        dates, given = profile.dates, self._options.dates
+        if dates.inexact:
+            return _text(name, profile, dates.inexact, "would lose its time zone or digits as a TIMESTAMP in UTC")
+        if dates.short_year and not given:
+            return _text(name, profile, dates.short_year, "has no century if it is a date (see the option DATES)")
+        return self._time_format(name, profile, Type.TIMESTAMP if dates.has_time else Type.DATE)
+
+    def _time_format(self, name: str, profile: ColumnProfile, sql_type: Type) -> ColumnFormat:
+        order = self._options.dates or self._date_order(name, profile)
+        epoch = self._options.epoch or self._epoch_unit(name, profile, sql_type)
+        dates, summary = profile.dates, ""
+        if epoch and dates.units:
+            summary = "Excel serial dates" if epoch == "excel" else f"{epoch} since 1970"
+            summary += " without the time of day" if sql_type is Type.DATE else ""
+        elif order and (dates.only or dates.either or dates.short_year):
+            summary = f"dates with the {ORDER_WORDS[order]}"
+        return ColumnFormat(sql_type, order=order, epoch=epoch, summary=summary)
+
+    def _date_order(self, name: str, profile: ColumnProfile) -> str:
+        dates = profile.dates
+        hint = "add DATES DMY if the day comes first, or DATES MDY if the month does"
+        if dates.short_year:
+            hint += ", or DATES YMD; the years 69 to 99 then mean 1969 to 1999"
+            raise self._ambiguity(name, profile, dates.short_year, "has a two-digit year", hint)
+        if len(dates.only) > 1:
+            other = dates.only["mdy"]
+            reason = f"has the day first, but {show(other)} in line {profile.lines[other]:,} has the month first"
+            raise self._ambiguity(name, profile, dates.only["dmy"], reason, hint + "; the other rows are then rejected")
+        orders = set(dates.only) or self._orders
+        if len(orders) == 1:
+            return next(iter(orders))
+        if not dates.either:
+            return ""
+        readings = (f"{read_timestamp(dates.either, order):%Y-%m-%d}" for order in ("dmy", "mdy"))
+        raise self._ambiguity(name, profile, dates.either, f"may be {' or '.join(readings)}", hint)
+
+    def _epoch_unit(self, name: str, profile: ColumnProfile, sql_type: Type) -> str:
+        """Return the unit of a column of plain numbers. A number among dates is not an epoch, and rejects its row."""
+        units = profile.dates.units
+        if not units or profile.dates.seen:
+            return ""
+        if len(units) == 1 and "" not in units:
+            return next(iter(units))
+        raise self._ambiguity(
+            name,
+            profile,
+            units.get("") or list(units.values())[-1],
+            f"is not a valid {sql_type} value unless it counts time, and its unit is unknown",
+            "add EPOCH SECONDS, MILLISECONDS, MICROSECONDS or DAYS for the time since 1970, or EPOCH EXCEL for the "
+            "serial dates of a spreadsheet",
+        )
+
+    def _ambiguity(self, name: str, profile: ColumnProfile, value: str, reason: str, hint: str) -> ShellError:
+        if profile.declared is None:
+            hint += f"; to keep the text, add TYPES ({name} TEXT)"
+        where = f"line {profile.lines[value]:,} of {self._file}, column {name}"
+        return ShellError(f"ambiguous value in {where}: {show(value)} {reason}; nothing was imported", hint)
+
+
+TEXT = ColumnFormat(Type.TEXT)
+
+
+def _text(name: str, profile: ColumnProfile, value: str, reason: str) -> ColumnFormat:
+    note = f"Column {name} is TEXT because {show(value)} in line {profile.lines[value]:,} {reason}."
+    return ColumnFormat(Type.TEXT, note=note)
+
+
+def _describe_mark(mark: str, profile: ColumnProfile) -> str:
+    numbers = profile.numbers
+    if mark == "," and (numbers.only or numbers.either):
+        return "decimal commas" if numbers.has_fraction or "," in numbers.either else "thousands points"
+    if not mark:
+        return "decimal points and commas"
+    return "thousands commas" if "," in numbers.either or "," in numbers.only.get(".", "") else ""

@@ -1,0 +1,202 @@
+"""The reader for JSON files, whose values have types.
+
+The records are objects: one per line, one after another, in an array, or in an array under a key of one enclosing
+object. Except with one per line, the records are numbered from 1, and that number takes the place of the line.
+"""
+
+from collections.abc import Iterator
+from typing import Any
+
+from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.transfer.batch import MISSING, RowBatch, show
+from argosy.sql.shell.transfer.columns.names import find_column
+from argosy.sql.shell.transfer.options import Options
+from argosy.sql.shell.transfer.reading import lines
+from argosy.sql.shell.transfer.reading.json_stream import DECODER, JsonStream, JsonSyntaxError
+from argosy.sql.shell.transfer.reading.source import Source
+from argosy.sql.storage.catalog import Table
+
+KEY_DEPTH_MAX = 4  # How deep in nested objects the records are looked for.
+CSV_OPTIONS = ("NULL", "HEADER", "DELIMITER", "QUOTE", "ESCAPE", "TRIM", "SKIP", "COMMENT", "COLUMNS")
+Item = tuple[int, Any, str]  # A record's number, its value, and the reason if it is invalid.
+
+
+class JsonReader:
+    """A reader whose constructor detects where the records are. `fields` holds the keys of the records read so far."""
+
+    typed = True
+    delimiter = ""
+
+    def __init__(self, source: Source, options: Options, table: Table | None) -> None:
+        if unsupported := [each for each in options.given if each in (*CSV_OPTIONS, "REPEATED HEADERS", "EMPTY ROWS")]:
+            raise ShellError(
+                f"options such as {unsupported[0]} apply only to CSV and TSV",
+                "omit them; JSON has its own null and names the columns in each record",
+            )
+        self._source, self._options = source, options
+        self._names = [each.name for each in table.columns] if table else []
+        self.fields: list[str] = []
+        self._key = options.records or ""
+        self._by_line = False
+        if not self._key:
+            with source.open() as reader:
+                self._by_line = options.format == "jsonl" or self._detect(JsonStream(reader.file, str(source.path)))
+
+    def describe(self) -> list[str]:
+        """Return the shape of the file, in words."""
+        if self._by_line:
+            return ["one JSON object per line"]
+        return [f"JSON records{f' under {show(self._key)}' if self._key else ''}, numbered from 1"]
+
+    def _detect(self, stream: JsonStream) -> bool:
+        """Find the key of the records, if there is one. Returns whether the file has one record per line."""
+        if stream.peek() != "{":
+            return stream.peek() != "[" or (self._source.format == "jsonl" and self._has_object_lines(first=False))
+        try:
+            arrays, keys = self._find_arrays(stream, "", 1)
+        except JsonSyntaxError:
+            if self._has_object_lines(first=False):
+                return True
+            raise
+        is_row = self._options.records == "" or (bool(keys) and all(find_column(each, self._names) for each in keys))
+        if stream.peek() or not arrays or is_row or (self._source.format == "jsonl" and len(keys) > 1):
+            return self._has_object_lines(first=True)
+        if len(arrays) > 1 or (len(keys) > 1 and not self._names):
+            others = ", ".join(map(show, [each for each in keys if each != arrays[0]][:3] or arrays[1:4]))
+            raise ShellError(
+                f"{self._source.path} is one JSON object, with records under {show(arrays[0])} beside {others}",
+                f"add RECORDS '{arrays[0]}' to import those records, or RECORDS NONE to import the object as one row",
+            )
+        self._key = arrays[0]
+        return False
+
+    def _has_object_lines(self, first: bool) -> bool:
+        """Return whether the first line is a whole object or, if `first` is false, whether a later line is.
+
+        An indented object, or one that a comma follows, belongs to a larger value.
+        """
+        with self._source.open() as reader:
+            if len(reader.file.readline(lines.LINE_CHARACTERS_MAX)) == lines.LINE_CHARACTERS_MAX:
+                return False
+        with self._source.open() as reader:
+            sample = [each.rstrip() for each in reader.take(100) if each.strip() and not each.startswith("//")]
+        if first:
+            return _parse_line(sample[0].strip())[0] is not None or (
+                _is_object_line(sample[0]) and "}{" not in sample[0]
+            )
+        return any(map(_is_object_line, sample[1:])) and sample[-1][:1] not in "]}" and sample[0].strip() != "["
+
+    def _find_arrays(self, stream: JsonStream, prefix: str, depth: int) -> tuple[list[str], list[str]]:
+        """Consume an object. Returns the first paths of its arrays of objects, and its first keys."""
+        arrays: list[str] = []
+        keys: list[str] = []
+        for key in stream.members():
+            keys.append(key)
+            if stream.peek() == "{" and depth < KEY_DEPTH_MAX and self._source.format != "jsonl":
+                arrays += self._find_arrays(stream, f"{prefix}{key}.", depth + 1)[0]
+            elif self._skip_value(stream):
+                arrays.append(prefix + key)
+            del arrays[COLUMNS_MAX:], keys[COLUMNS_MAX:]
+        return arrays, keys
+
+    def _skip_value(self, stream: JsonStream) -> bool:
+        """Consume a value, and return whether it is an array that starts with an object."""
+        self._source.on_read(stream.characters)
+        if stream.peek() != "[":
+            stream.value()
+            return False
+        has_records = False
+        for number, _ in enumerate(stream.items("[]")):
+            has_records |= number == 0 and stream.peek() == "{"
+            stream.value()
+            if number % lines.BATCH_ROWS == 0:
+                self._source.on_read(stream.characters)
+        return has_records
+
+    def batches(self) -> Iterator[RowBatch]:
+        """Yield the rows. Raises `ShellError` if there are too many keys, or if a JSON document is invalid."""
+        with self._source.open() as reader:
+            for items in _line_items(reader) if self._by_line else self._document_items(reader):
+                yield self._to_batch(items, reader.position())
+
+    def _document_items(self, reader: lines.LineReader) -> Iterator[list[Item]]:
+        stream = JsonStream(reader.file, str(self._source.path))
+        items: list[Item] = []
+        start = number = 0
+        for number, _ in enumerate(self._under_key(stream, self._key) if self._key else _top_level(stream), 1):
+            value, reason = stream.value()
+            items.append((number, value, reason or ("" if type(value) is dict else "the record is not a JSON object")))
+            if len(items) == lines.BATCH_ROWS or stream.characters - start > lines.BATCH_CHARACTERS:
+                yield items
+                items, start = [], stream.characters
+        if self._key and not number:
+            raise ShellError(f"{self._source.path} has no array of records under {show(self._key)}")
+        if stream.peek():
+            raise stream.error("expected the end of the file")
+        yield items
+
+    def _under_key(self, stream: JsonStream, path: str) -> Iterator[None]:
+        """Stop before each item of the array at `path`, in each of the objects that follow."""
+        while stream.peek() == "{":
+            for key in stream.members():
+                if key == path and stream.peek() == "[":
+                    yield from stream.items("[]")
+                elif path.startswith(f"{key}.") and stream.peek() == "{":
+                    yield from self._under_key(stream, path[len(key) + 1 :])
+                else:
+                    self._skip_value(stream)
+
+    def _to_batch(self, items: list[Item], bytes_read: int) -> RowBatch:
+        known = set(self.fields)
+        numbers, records, rejected = [], [], []
+        for number, record, reason in items:
+            if reason:
+                rejected.append((number, reason))
+                continue
+            if not known.issuperset(record):
+                self.fields += [each for each in record if each not in known]
+                self._check_key_count(len(self.fields), number)
+                known.update(record)
+            numbers.append(number)
+            records.append(record)
+        columns = [[each.get(key, MISSING) for each in records] for key in self.fields]
+        return RowBatch(numbers, columns, rejected, [], bytes_read)
+
+    def _check_key_count(self, count: int, number: int) -> None:
+        if count > COLUMNS_MAX:
+            raise ShellError(
+                f"{self._source.path} has more than {COLUMNS_MAX} different keys by record {number:,}, but a table can "
+                f"have at most {COLUMNS_MAX} columns",
+                'if the keys are data, write them as values, as in {"key": "a", "value": 1}',
+            )
+
+
+def _top_level(stream: JsonStream) -> Iterator[None]:
+    """Stop before each top-level object, and before each item of a top-level array."""
+    while character := stream.peek():
+        if character == "[":
+            yield from stream.items("[]")
+        else:
+            yield
+
+
+def _is_object_line(line: str) -> bool:
+    return line.startswith("{") and line.endswith("}")
+
+
+def _line_items(reader: lines.LineReader) -> Iterator[list[Item]]:
+    while batch := reader.take():
+        numbered = enumerate(map(str.strip, batch), reader.line - len(batch))
+        yield [(number, *_parse_line(text)) for number, text in numbered if text and not text.startswith("//")]
+
+
+def _parse_line(text: str) -> tuple[Any, str]:
+    """Return the object in a line, or None and the reason. Joined files have byte order marks inside."""
+    try:
+        value, end = DECODER.raw_decode(text, text[0] == "\ufeff")
+    except (ValueError, RecursionError) as error:
+        return None, f"invalid JSON: {str(error)[:80]}"
+    if type(value) is dict and (end == len(text) or text[end:] == ","):
+        return value, ""
+    return None, "the line is not a single JSON object"

@@ -1,0 +1,218 @@
+"""Detection of the titles, comments and header at the start of a CSV file.
+
+A line is skipped as a title only if the line after the titles is evidently the start of the table. If the first line
+can be a header, a title or a row, `ShellError` names the options that settle it.
+"""
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from difflib import get_close_matches
+from pathlib import Path
+
+from argosy.sql.base.types import Type
+from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.transfer.batch import EMPTY_TEXT, QUOTED_NULL, show
+from argosy.sql.shell.transfer.columns.names import find_column, is_line_column, loose_name, name_words
+from argosy.sql.shell.transfer.columns.profile import NULL_MARKERS, looks_like_value
+from argosy.sql.shell.transfer.options import Options
+from argosy.sql.shell.transfer.reading.dialect import COMMENT_PREFIXES, common_width
+from argosy.sql.shell.transfer.reading.records import Record, is_blank
+from argosy.sql.storage.catalog import Table
+
+EXAMINED_ROWS = 50  # The number of rows that are compared with a possible header.
+HEADER_WORD = re.compile(r"id|\w*name|email|address|title|description|date|city|country|phone|code|category|status")
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """The start of a table in a file.
+
+    `first` is the header or, without one, the first row. `comment` is the prefix of the comments above it.
+    """
+
+    first: Record
+    has_header: bool
+    comment: str
+    rows: Sequence[Record]  # The records of the sample after `first`.
+
+
+def detect_layout(path: Path, records: Sequence[Record], options: Options, table: Table | None) -> Layout:
+    """Find the start of the table among the records of the sample. Raises `ShellError` if it is ambiguous."""
+    records = [each for each in records if not is_blank(each)]
+    if not records:
+        raise ShellError(f"cannot read the columns from the first line of {path}: the file is empty")
+    names = options.columns or ([each.name for each in table.columns] if table else [])
+    start = 0 if options.skip is not None else _skip_preamble(path, records, options, names)
+    first, rows = records[start], [each for each in records[start + 1 :] if not each.error]
+    if first.error:
+        message = f"cannot read the columns from {_line(first)} of {path}: {first.error}"
+        raise ShellError(message, "if its quotes are part of the text, add QUOTE NONE; if it is a title, add SKIP N")
+    has_header = options.header
+    if has_header is None and table is None:
+        _check_new_header(path, first, rows, options)
+        has_header = True
+    elif has_header is None and table is not None:
+        has_header = any(find_column(each, names) for each in first.fields)
+        if not has_header:
+            _check_first_row(path, first, rows, table, positional_names(len(first.fields), table, options))
+    comment = next(filter(None, map(_comment_prefix, records[:start])), "")
+    return Layout(first, bool(has_header), comment, rows)
+
+
+def positional_names(count: int, table: Table | None, options: Options) -> list[str]:
+    """Return the columns that the fields of a file without a header go to.
+
+    For an existing table these are its columns, except for a line number key that the file lacks.
+    """
+    if options.columns or table is None:
+        return options.columns or [f"column{number}" for number in range(1, count + 1)]
+    names = [each.name for each in table.columns]
+    return names[1:] if count < len(names) and is_line_column(table, names[0]) else names
+
+
+def value_columns(rows: Sequence[Record], width: int) -> list[int]:
+    """Return the positions of the columns that hold only numbers, dates or booleans in the first rows."""
+    columns = zip(*(each.fields[:width] for each in rows[:EXAMINED_ROWS] if len(each.fields) >= width), strict=True)
+    filled = ([each for each in _filled(column) if each not in NULL_MARKERS] for column in columns)
+    return [position for position, values in enumerate(filled) if values and all(map(looks_like_value, values))]
+
+
+def _filled(fields: Sequence[str]) -> list[str]:
+    return [each.strip() for each in fields if each.strip() and each not in (EMPTY_TEXT, QUOTED_NULL)]
+
+
+def _line(record: Record) -> str:
+    return "the first line" if record.first == 1 else f"line {record.first:,}"
+
+
+def _comment_prefix(record: Record) -> str:
+    return next((each for each in COMMENT_PREFIXES if record.fields and record.fields[0].startswith(each)), "")
+
+
+def _skip_preamble(path: Path, records: Sequence[Record], options: Options, names: Sequence[str]) -> int:
+    """Return the position of the first record after the titles and comments."""
+    width = common_width([each for each in records if not _comment_prefix(each)] or records)
+    start = 0
+    while start < len(records) - 1 and options.comment is None and _is_comment(records, start, width, names):
+        start += 1
+    first = records[start]
+    if options.header is False or _names_columns(first, names):
+        return start
+    end = start
+    while end < len(records) - 1 and _is_title(records[end], width, options.header is None):
+        end += 1
+    if end == start:
+        return start
+    header, after_gap = records[end], records[end].first > records[end - 1].last + 1
+    all_text = len(header.fields) > 1 and not any(map(looks_like_value, header.fields))
+    if _is_header(records, end, names) or (after_gap and all_text and not names and len(records) > end + 1):
+        return end
+    if options.header is None and not names and all_text and len(_filled(first.fields)) == 1 < len(records) - end:
+        raise ShellError(
+            f"{_line(first)} of {path} may be a title: it has only {show(_filled(first.fields)[0])}, but line "
+            f"{header.first:,} has {len(header.fields)} fields",
+            f"add SKIP {header.first - 1} if it is a title, or HEADER if it names the columns",
+        )
+    return start
+
+
+def _is_comment(records: Sequence[Record], position: int, width: int, names: Sequence[str]) -> bool:
+    """Return whether a record is a comment. A header such as `#,name` or a row such as `#fff,white` is not."""
+    record = records[position]
+    if not _comment_prefix(record) or (width > 1 and _names_columns(record, names)):
+        return False
+    spaced = re.match(r"(?:#+|//)\s", record.fields[0]) is not None
+    if width == 1:
+        return spaced and (":" in record.fields[0] or _names_columns(records[position + 1], names))
+    if len(record.fields) != width or (spaced and len(_filled(record.fields)) == 1):
+        return True
+    following = next((each for each in range(position, len(records)) if not _comment_prefix(records[each])), None)
+    return spaced and following is not None and _is_header(records, following, names)
+
+
+def _is_title(record: Record, width: int, may_be_padded: bool) -> bool:
+    """Return whether a record has too few fields to be the header. Spreadsheets pad a title with empty fields."""
+    if record.error or len(record.fields) < width:
+        return True
+    filled = len(_filled(record.fields))
+    return may_be_padded and width > 1 and bool(record.fields[0].strip()) and filled <= max(1, min(2, width // 2))
+
+
+def _names_columns(record: Record, names: Sequence[str]) -> bool:
+    filled = _filled(record.fields)
+    return bool(names and filled) and all(find_column(each, names) for each in filled)
+
+
+def _is_header(records: Sequence[Record], position: int, names: Sequence[str]) -> bool:
+    """Return whether a record names the table's columns, or has text above a column of numbers or dates."""
+    record = records[position]
+    if names:
+        return _names_columns(record, names)
+    filled = _filled(record.fields)
+    if len(filled) < 2 or any(looks_like_value(each) or each in NULL_MARKERS for each in filled):
+        return False
+    return any(record.fields[each].strip() for each in value_columns(records[position + 1 :], len(record.fields)))
+
+
+def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options: Options) -> None:
+    """Raise `ShellError` unless the record is clearly the only header line of a new table."""
+    line, width = _line(first), len(first.fields)
+    if value := next(filter(looks_like_value, first.fields), ""):
+        raise ShellError(
+            f"{line} of {path} may be a row: {value.strip()} does not look like a column name",
+            "add HEADER after the table name if the line names the columns, NO HEADER if it is a row, or SKIP N if "
+            "N title lines come before the header",
+        )
+    hint = f"add SKIP {first.last} if it is a title, or HEADER after the table name if it names the columns"
+    if width > 2 and len(_filled(first.fields)) == 1:
+        raise ShellError(f"{line} of {path} may be a title: only one of its {width} fields has text", hint)
+    if len(rows) < 3 or options.from_line > rows[0].first or any(map(looks_like_value, rows[0].fields)):
+        return
+    second = rows[0]
+    typed = [second.fields[each].strip() for each in value_columns(rows[1:], len(second.fields))]
+    texts = [each for each in _filled(typed) if each == "-" or each not in NULL_MARKERS]
+    sparse = len(_filled(second.fields)) < len(second.fields) or len(_filled(first.fields)) < width
+    repeated = list(map(loose_name, second.fields)) == list(map(loose_name, first.fields))
+    if texts and not repeated and (len(texts) > 1 or second.first > first.last + 1 or (sparse and texts != ["-"])):
+        raise ShellError(
+            f"the header of {path} may have two lines: line {second.first:,} has {show(texts[0])} "
+            "above numbers or dates",
+            f"add SKIP {second.first - 1} if {line} is a title, FROM LINE {second.last + 1} if line {second.first:,} "
+            "holds units, or HEADER if it is a row",
+        )
+
+
+def _check_first_row(path: Path, first: Record, rows: Sequence[Record], table: Table, names: Sequence[str]) -> None:
+    """Raise `ShellError` if a record that names no column of the table may still be a header or a title."""
+    all_names = [each.name for each in table.columns]
+    if header := next((each for each in rows if len(each.fields) > 1 and _names_columns(each, all_names)), None):
+        raise ShellError(
+            f"line {header.first:,} of {path} looks like the header, but {_line(first)} comes before it",
+            f"add SKIP {header.first - 1} if the lines before the header are titles, or NO HEADER if all are rows",
+        )
+    if any(map(looks_like_value, first.fields)):
+        return
+    types = {each.name: each.type for each in table.columns}
+    typed = value_columns(rows, len(first.fields))
+    for position, (text, name) in enumerate(zip(first.fields, names, strict=False)):
+        if not _filled([text]) or text in NULL_MARKERS:
+            continue
+        below = [each.fields[position] for each in rows[:EXAMINED_ROWS] if len(each.fields) > position]
+        misfit = position in typed and (len(below) > 2 or types.get(name) not in (Type.TEXT, Type.BLOB))
+        if misfit or (_resembles_name(text, all_names) and not any(_resembles_name(each, all_names) for each in below)):
+            raise ShellError(
+                f"{_line(first)} of {path} may be a header: it names no column of {table.name}, but {show(text)} "
+                "looks like a column name",
+                f"add HEADER COLUMNS ({', '.join(names)}) to load the fields in this order, "
+                "or NO HEADER if it is a row",
+            )
+
+
+def _resembles_name(text: str, names: Sequence[str]) -> bool:
+    words = name_words(text)
+    if not 0 < len(words) <= 3 or "@" in text:
+        return False
+    if HEADER_WORD.fullmatch(words[-1]):
+        return True
+    return len(text) > 2 and bool(get_close_matches(loose_name(text), map(loose_name, names), 1, 0.8))

@@ -79,13 +79,15 @@ class Scan:
 
     def _add_profiles(self) -> None:
         """Add a profile for each new field. A JSON file can have new keys in any batch."""
-        if len(self.profiles) == len(self._reader.fields):
+        reader = self._reader
+        if len(self.profiles) == len(reader.fields):
             return
         types: dict[str, Type] = self._options.types
         if self._table is not None:
             types = {each.name: each.type for each in self._table.columns}
         for name in self.names()[len(self.profiles) :]:
-            self.profiles.append(ColumnProfile(types.get(name or ""), self._reader.typed, self._options.null))
+            declared = types.get(name or "")
+            self.profiles.append(ColumnProfile(declared, reader.typed, self._options.null, reader.quotes_everything))
 
     def _check_total_row(self, on_batch: Callable[[RowBatch], None]) -> None:
         """Raise `ShellError` if the last row is labelled as a total and holds the sum of a column."""

@@ -102,9 +102,9 @@ def test_line_number_is_the_fallback_primary_key(shell, load):
     assert "so the line number is used" in load("f.csv", "line,b\n,1\n1,1\n1,2\n", "t")
     assert table_schema(shell) == ({"line_": "INTEGER", "line": "INTEGER", "b": "INTEGER"}, "line_")
     assert shell.rows("SELECT * FROM t ORDER BY line_") == [(2, None, 1), (3, 1, 1), (4, 1, 2)]
-    assert rejected_lines(load("f.csv", "line,b\n7,7\n", "t")) == [2], "line 2 must be a duplicate key"
-    assert import_succeeded(load("f.csv", "line,b\n\n\n\n7,7\n", "t"))
-    assert shell.rows("SELECT * FROM t WHERE b = 7") == [(5, 7, 7)]
+    assert rejected_lines(load("f.csv", "line,b\n7,7\n", "t KEY OFFSET 0")) == [2], "line 2 must be a duplicate key"
+    assert import_succeeded(load("f.csv", "line,b\n7,7\n", "t"))
+    assert shell.rows("SELECT * FROM t WHERE b = 7") == [(6, 7, 7)], "a second file must follow the first"
 
 
 def test_long_text_column_is_not_chosen_as_key(shell, load):
@@ -123,7 +123,8 @@ def test_null_markers_are_reported_and_can_be_set(shell, load):
 def test_column_names_are_normalized(shell, load):
     assert import_succeeded(load("f.csv", 'Key,"a ""b""",,2x,Größe\n1,2,3,4,5\n', '"My table" PRIMARY KEY (key)'))
     assert shell.rows('SELECT key, a_b, column3, _2x, größe FROM "My table"') == [(1, 2, 3, 4, 5)]
-    assert "columns 1 and 2 of the file are both named a_b" in load("f.csv", "a b,A_B\n1,2\n", "t")
+    assert import_succeeded(load("f.csv", "a_b,A B\n1,2\n", "t"))
+    assert shell.rows("SELECT a_b, a_b_2 FROM t") == [(1, 2)]
 
 
 def test_long_column_name_keeps_its_start_and_end(shell, load):
@@ -140,14 +141,14 @@ def test_semicolon_delimiter_is_detected(shell, load):
     assert shell.rows("SELECT k, a_b FROM u") == [(1, 2)]
     assert import_succeeded(load("i.csv", "k,colour (red;green;blue)\n1,red\n", "w"))
     assert import_succeeded(load("h.csv", 'price, EUR;day;"a,b,c"\n1,5;2;x\n', "v"))
-    assert shell.rows("SELECT price_eur, day, a_b_c FROM v") == [("1,5", 2, "x")]
+    assert shell.rows("SELECT price_eur, day, a_b_c FROM v") == [(1.5, 2, "x")]
 
 
-def test_possible_thousands_separator_is_text_in_semicolon_files(shell, load):
-    assert import_succeeded(
-        load("f.csv", "k;whole;either;real\n1;950;1.234;1.234\n2;12.500;7.125;0.5\n3;7;2.250;7\n", "t")
-    )
-    assert table_schema(shell)[0] == {"k": "INTEGER", "whole": "TEXT", "either": "TEXT", "real": "REAL"}
+def test_possible_thousands_separator_is_ambiguous_in_semicolon_files(shell, load):
+    text = "k;whole;either;real\n1;950;1.234;1.234\n2;12.500;7.125;0.5\n3;7;2.250;7\n"
+    assert "column whole: '12.500' may be 12.500 or 12500" in load("f.csv", text, "t")
+    assert import_succeeded(load("f.csv", text, "t TYPES (whole TEXT)"))
+    assert table_schema(shell)[0] == {"k": "INTEGER", "whole": "TEXT", "either": "REAL", "real": "REAL"}
     assert import_succeeded(load("g.csv", "k,v\n1,1.234\n", "u")) and shell.rows("SELECT v FROM u") == [(1.234,)]
 
 
@@ -190,9 +191,9 @@ def test_columns_may_be_missing_or_reordered(shell, load):
 def test_first_line_without_column_names_is_a_row(shell, load):
     shell.rows("CREATE TABLE t (k TEXT PRIMARY KEY, v TEXT)")
     stderr = load("f.csv", "a,a\nb,\n", "t")
-    assert import_succeeded(stderr) and "f.csv: the first line names no column of t, so it is a row.\n" in stderr
-    assert "f.csv: the first line names columns of t, so it is a header.\n" in load("f.csv", "V,K\nx,c\n", "t")
-    assert load("f.csv", "k,v\n", "t NO HEADER") == "ok "
+    assert import_succeeded(stderr) and ", the first line names no column of t, so it is a row.\n" in stderr
+    assert ", the first line names columns of t, so it is a header.\n" in load("f.csv", "V,K\nx,c\n", "t")
+    assert load("f.csv", "k,v\n", "t NO HEADER") == "ok f.csv: UTF-8, delimiter ',', no header.\n"
     assert shell.rows("SELECT * FROM t") == [("a", "a"), ("b", None), ("c", "x"), ("k", "v")]
     assert "no column x" in load("f.csv", "k,x\n1,2\n", "t")
     assert "no column x" in load("f.csv", "x,y\n1,2\n", "t HEADER")
@@ -201,7 +202,7 @@ def test_first_line_without_column_names_is_a_row(shell, load):
 
 def test_data_row_is_not_taken_as_new_table_header(shell, load):
     assert "may be a row: 2024-01-01 does not look like a column name" in load("f.csv", "x,2024-01-01\ny,\n", "t")
-    title = "Sales 2024,,\nk,v,w\n1,2,3\n"
+    title = "Sales 2024,,\nk,v,w\n"
     assert "may be a title: only one of its 3 fields has text" in load("f.csv", title, "titled")
     assert import_succeeded(load("f.csv", title, "titled HEADER"))
     assert import_succeeded(load("f.csv", "x,1\nx,1\n", "t NO HEADER"))
@@ -346,7 +347,7 @@ def test_lines_of_only_empty_fields_are_skipped(shell, load):
 def test_blank_line_is_null_only_in_single_column_files(shell, load):
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
     assert import_succeeded(load("f.tsv", "k\tv\n\n1\ta,b\n\n", "t"))
-    assert rejected_lines(load("f.csv", "k\n2\n\n", "t")) == [3]
+    assert rejected_lines(load("f.csv", "k\n\n2\n\n", "t")) == [2], "a key cannot be NULL, so the last line is no row"
     assert shell.rows("SELECT * FROM t ORDER BY k") == [(1, "a,b"), (2, None)]
 
 

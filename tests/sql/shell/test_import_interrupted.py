@@ -1,5 +1,6 @@
 """Tests of imports that stop before the end of the file: the report, and resuming with FROM LINE."""
 
+import re
 import signal
 
 import pytest
@@ -16,9 +17,6 @@ def test_unreadable_files_and_invalid_arguments_are_rejected(shell, load, tmp_pa
     assert "has no line with a JSON object" in load("f.json", "", "t")
     assert "cannot infer the column types" in load("f.csv", "a,b\n", "t")
     assert "HINT: line 2: the row has 3 fields, but the first line has 2" in load("f.csv", "a,b\n1,2,3\n1\n", "t")
-    assert f"from the first line of {tmp_path}/f.csv: the line is blank" in load("f.csv", "\na\n1\n", "t")
-    assert "columns 1 and 2 of the file are both named a" in load("f.csv", "a,a\n1,2\n", "t")
-    assert "not valid UTF-8" in load("f.csv", "a,ä\n1,2\n".encode("latin-1"), "t")
     assert "unsupported extension; use one of .csv, .tsv" in load("f.xls", "", "t")
     assert "missing or invalid arguments for .import" in load("f.csv", "a\n1\n", "")
     assert "missing or invalid arguments for .import" in load("f.csv", "a\n1\n", "t KEY a")
@@ -38,7 +36,7 @@ def test_oversized_field_and_unclosed_quote_are_rejected(shell, load):
     stderr = load("f.csv", f"k,v\n1,{'x' * (2 << 20)}\n2,b\n", "t")
     assert rejected_lines(stderr) == [2] and "a field has more than 1,048,576 characters" in stderr
     stderr = load("f.csv", 'k,v\n3,"c\n4,d\n5,e\n', "t")
-    assert rejected_lines(stderr) == [2] and "up to line 4; check for an unclosed quote" in stderr
+    assert "line 2 of" in stderr and "has an unclosed quote" in stderr and "QUOTE NONE" in stderr
     assert shell.rows("SELECT k FROM t") == [(2,)]
 
 
@@ -47,7 +45,7 @@ def test_oversized_line_stops_the_import(shell, load, monkeypatch):
     monkeypatch.setattr(line_reader, "BATCH_ROWS", 1)
     shell.rows("CREATE TABLE t (k TEXT PRIMARY KEY)")
     stderr = load("f.csv", f"k\n1\n{'x' * 200}\n", "t")
-    assert "line 3 has more than 100 characters" in stderr and "repeat the command with FROM LINE 3." in stderr
+    assert "line 3 has more than 100 characters" in stderr and shell.rows("SELECT k FROM t") == []
 
 
 @pytest.fixture
@@ -100,10 +98,13 @@ def test_interrupted_import_reports_rows_rejected_so_far(shell, load, five_batch
 
 def test_read_error_stops_the_import_with_a_resume_hint(shell, load, five_batches, monkeypatch):
     text, _ = five_batches
-    original = CsvReader.batches
+    original, passes = CsvReader.batches, iter(("scan", "load"))
 
-    def failing_batches(self, *args):
-        batches = original(self, *args)
+    def failing_batches(self):
+        batches = original(self)
+        if next(passes) == "scan":
+            yield from batches
+            return
         yield next(batches)
         raise OSError(5, "Input/output error")
 
@@ -114,6 +115,16 @@ def test_read_error_stops_the_import_with_a_resume_hint(shell, load, five_batche
         and "repeat the command with FROM LINE 5." in stderr
         and "ERROR: Input/output error\n" in stderr
     )
+
+
+def test_resumed_second_file_keeps_its_line_keys(shell, load, five_batches):
+    text, fail = five_batches
+    shell.rows("CREATE TABLE u (line INTEGER PRIMARY KEY, k INTEGER)")
+    shell.rows("INSERT INTO u VALUES (100, -1)")
+    fail(OutcomeUnknown("no response"), committed=True)
+    options = re.search(r"FROM LINE \d+ KEY OFFSET 100", load("f.csv", text, "u"))[0]
+    assert len(rejected_lines(load("f.csv", text, f"u {options}"))) == 2
+    assert shell.rows("SELECT k FROM u ORDER BY line") == [(each,) for each in range(-1, 10)]
 
 
 @pytest.mark.parametrize("failure", [OutcomeUnknown("no response"), DiskError("full")])

@@ -40,6 +40,7 @@ ISO_TIMESTAMPS = re.compile(
 # The other forms that `datetime.fromisoformat` may be given. It would read 1701011200 as a day of the year 1701.
 ISO_START = re.compile(r"\d{4}-(?:\d\d-\d\d|W\d\d(?:-\d)?)(?:[ Tt_]|\Z)|\d{4}(?:\d{4}|W\d{2,3})(?:[ Tt_]|\Z)", re.ASCII)
 COMPACT_TIMESTAMP = re.compile(r"(?:19|20)\d\d[01]\d[0-3]\d[0-2]\d(?:[0-5]\d){1,2}", re.ASCII)
+VERSION = re.compile(r"(?!\d\d\.\d\d\.)\d\d?\.\d\d?\.\d\d")  # 1.2.10 is not inferred to be a date.
 EPOCH_NUMBER = re.compile(r"-?\d{1,19}(?:\.\d{1,20})?", re.ASCII)
 # The unit that puts a number with this many digits between 1973 and 2286.
 UNITS_BY_DIGITS = {9: "seconds", 10: "seconds", 12: "milliseconds", 13: "milliseconds", 16: "microseconds"}
@@ -187,7 +188,7 @@ class DateProfile:
             return True
         day_text, time = _split_time(stripped)
         readings, short = _day_readings(day_text)
-        if not readings:
+        if not readings or (not self._accept_numbers and VERSION.fullmatch(stripped)):
             return False
         try:
             offset = _add_time(date.min, time).utcoffset()

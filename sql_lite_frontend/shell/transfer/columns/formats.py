@@ -18,6 +18,8 @@ from argosy.sql.shell.transfer.columns.profile import TIME_TYPES, ColumnProfile
 from argosy.sql.shell.transfer.options import Options
 
 LABEL_NAME = re.compile(r"(?:^|_)(?:ver|release|rev|revision|section|chapter|clause|code)s?(?:_|$)|version")
+LIST_NAME = re.compile(r"(?:s|list)$")
+UNIT = re.compile(r"\s*-?(?:[$€£¥] ?-?[0-9][0-9.,]*|[0-9][0-9.,]*\s?[$€£¥%])\s*")
 ORDER_WORDS = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
 
 
@@ -60,8 +62,10 @@ class FormatChooser:
             return ColumnFormat(declared)
         numbers, dates = profile.numbers, profile.dates
         if not profile.has_one_kind():
-            mostly_typed = profile.text and (numbers.seen or dates.seen) and self._delimiter
-            return _text(name, profile, profile.text or "", "is not a number or date") if mostly_typed else TEXT
+            mostly_typed = (
+                profile.text and self._delimiter and (numbers.seen or dates.seen or UNIT.fullmatch(profile.text))
+            )
+            return _text(name, profile, profile.text or "", "is not a plain number or date") if mostly_typed else TEXT
         if profile.marker:
             return TEXT
         if profile.has_booleans:
@@ -74,6 +78,11 @@ class FormatChooser:
             return _text(name, profile, misfit, "has another decimal mark")
         if numbers.doubtful and not numbers.has_fraction:
             return _text(name, profile, numbers.doubtful, "may be a code rather than a number")
+        is_list = "," in numbers.only.get(",", "") and self._delimiter == "," and LIST_NAME.search(name)
+        if is_list and not given:
+            return _text(
+                name, profile, numbers.only[","], "may be a list rather than a number (see the option DECIMAL)"
+            )
         mark = given or self._decimal_mark(name, profile)
         sql_type = numbers.sql_type(mark)
         if sql_type is Type.TEXT or (numbers.has_significant_zeros() and LABEL_NAME.search(name)):

@@ -4,6 +4,7 @@ import re
 import unicodedata
 from collections import Counter
 from collections.abc import Container, Sequence
+from functools import lru_cache
 from itertools import count
 
 from argosy.sql.base.limits import NAME_BYTES_MAX
@@ -66,6 +67,7 @@ def match_columns(fields: Sequence[str], names: Sequence[str]) -> list[str | Non
     return matches
 
 
+@lru_cache(maxsize=1024)
 def loose_name(field: str) -> str:
     """Return a form in which `firstName`, `First name` and `first_name` are equal."""
     return normalize_name(field).replace("_", "")

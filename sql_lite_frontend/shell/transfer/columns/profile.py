@@ -25,10 +25,12 @@ class ColumnProfile:
     that was kept as evidence.
     """
 
-    def __init__(self, declared: Type | None, typed: bool, null: str) -> None:
+    def __init__(self, declared: Type | None, typed: bool, null: str, quotes_everything: bool) -> None:
         self.declared = declared
         self._typed = typed
         self._nulls = {"", EMPTY_TEXT, QUOTED_NULL, null}
+        # Quotes show that the NULL text is meant as text, unless all fields have them.
+        self._quoted_null_is_text = declared is None and not quotes_everything
         self.numbers = NumberProfile(infer=declared not in NUMBER_TYPES)
         self.dates = DateProfile(accept_numbers=declared in TIME_TYPES)
         self.has_values = self.has_booleans = False
@@ -48,7 +50,9 @@ class ColumnProfile:
         else:
             texts = [each for each in values if each not in self._nulls]
             self.has_values = self.has_values or EMPTY_TEXT in values or QUOTED_NULL in values
-        if texts:
+            if self._quoted_null_is_text and QUOTED_NULL in values:
+                self.text = ""
+        if texts and self.text is None:
             self.has_values = True
             self._observe_texts(texts)
         numbers, dates = self.numbers, self.dates

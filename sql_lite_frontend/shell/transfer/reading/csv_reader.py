@@ -16,14 +16,15 @@ from argosy.sql.shell.transfer.batch import EMPTY_TEXT, QUOTED_NULL, RowBatch, s
 from argosy.sql.shell.transfer.columns.names import find_column, normalize_name
 from argosy.sql.shell.transfer.columns.profile import looks_like_value
 from argosy.sql.shell.transfer.options import Options
-from argosy.sql.shell.transfer.reading.dialect import EXCEL_SEP_LINE, detect_dialect
+from argosy.sql.shell.transfer.reading.dialect import DELIMITERS, EXCEL_SEP_LINE, detect_dialect
 from argosy.sql.shell.transfer.reading.layout import Layout, detect_layout, positional_names, value_columns
 from argosy.sql.shell.transfer.reading.lines import LINE_CHARACTERS_MAX, LineReader
-from argosy.sql.shell.transfer.reading.records import TOO_LONG, UNCLOSED, Dialect, Record, is_blank
+from argosy.sql.shell.transfer.reading.records import FIELDS_MAX, TOO_LONG, UNCLOSED, Dialect, Record, is_blank
 from argosy.sql.shell.transfer.reading.source import Source
 from argosy.sql.storage.catalog import Table
 
 SAMPLE_LINES = 300
+MARKDOWN_FENCE = re.compile(r"```\w*\s*")
 QUOTE_HINT = "add QUOTE NONE if quotes are part of the text, or ESCAPE '\\' if the file writes a quote as \\\""
 
 
@@ -44,12 +45,16 @@ class CsvReader:
         with source.open() as reader:
             sample = self._read_sample(reader)
         self._layout = layout = self._detect(*sample)
+        unquoted = "".join(self._dialect.split_quoted("".join(sample[0]))[::2])
+        self.quotes_everything = not unquoted.strip(f"{self.delimiter} \r\n")
         self._comment = layout.comment if options.comment is None else options.comment
         markers = {EMPTY_TEXT: "", QUOTED_NULL: options.null}
         self._header = [markers.get(each, each) for each in layout.first.fields] if layout.has_header else []
         self._width = width = len(layout.first.fields)
-        if width > 2 * COLUMNS_MAX:  # Spreadsheets add empty columns, which are dropped later.
-            raise ShellError(f"{source.path} has {width:,} columns, but a table can have at most {COLUMNS_MAX}")
+        if width > FIELDS_MAX:
+            raise ShellError(
+                f"{source.path} has over {FIELDS_MAX:,} columns, but a table can have at most {COLUMNS_MAX}"
+            )
         self.fields = self._header if layout.has_header and not options.columns else self._positional_fields()
         # One row with an extra empty field may have an unquoted delimiter in a value, so most rows must have it.
         longer = sum(len(each.fields) > width and not any(each.fields[width:]) for each in layout.rows)
@@ -71,6 +76,8 @@ class CsvReader:
         delimiter = options.delimiter or ("\t" if options.format == "tsv" else None)
         if declared := EXCEL_SEP_LINE.fullmatch(lines[0] if lines else ""):
             lines[0], delimiter = "\n", delimiter or declared[1]
+        if len(lines) > 1 and any(each in lines[1] for each in DELIMITERS) and MARKDOWN_FENCE.fullmatch(lines[0]):
+            lines = ["\n" if MARKDOWN_FENCE.fullmatch(each) else each for each in lines]
         if options.comment:
             lines = ["\n" if each.startswith(options.comment) else each for each in lines]
         if self._source.format == "tsv" and any("\t" in each for each in lines):
@@ -210,6 +217,8 @@ class CsvReader:
         """Return whether a line is a comment. Without COMMENT, it is one only if it cannot be a row."""
         if self._options.comment is not None:
             return bool(self._comment) and text.startswith(self._comment) and record.first == record.last
+        if len(record.fields) != self._width and MARKDOWN_FENCE.fullmatch(text):
+            return True
         if not text.startswith(("# ", "// ", self._comment or "# ")) or record.last > record.first:
             return False
         spaced = re.match(r"(?:#+|//)\s", text) is not None

@@ -8,7 +8,7 @@ from dataclasses import replace
 from argosy.sql.shell.transfer.columns.names import find_column
 from argosy.sql.shell.transfer.columns.profile import looks_like_value
 from argosy.sql.shell.transfer.options import Options
-from argosy.sql.shell.transfer.reading.records import UNCLOSED, Dialect, Record, is_blank
+from argosy.sql.shell.transfer.reading.records import FIELDS_MAX, UNCLOSED, Dialect, Record, is_blank
 
 DELIMITERS = ",;\t|"  # In order of preference.
 EXCEL_SEP_LINE = re.compile(r'"?sep=([^\w\s"]|\t)"?[,;\s]*', re.IGNORECASE)
@@ -49,8 +49,8 @@ def _score(dialect: Dialect, lines: list[str], names: Sequence[str]) -> tuple[fl
     fitting = sum(
         len(each.fields) == width or (1 < len(each.fields) < width and each is records[0]) for each in records
     )
-    head = [each.fields for each in records[:SCORED_RECORDS]]
-    named = max((sum(find_column(each, names) is not None for each in fields) for fields in head[:1]), default=0)
+    head = [each.fields[:FIELDS_MAX] for each in records[:SCORED_RECORDS]]
+    named = sum(find_column(each, names) is not None for each in first[:FIELDS_MAX])
     stray = sum(any(mark in each for mark in DELIMITERS) and not looks_like_value(each) for row in head for each in row)
     share = fitting / max(len(records), 1)
     split = width > 1 or len(first) > 1
@@ -66,7 +66,7 @@ def _detect_quoting(lines: list[str], delimiter: str, options: Options) -> Diale
     dialect = Dialect(delimiter, quote, escape, bool(options.trim) and delimiter != " ", options.null)
     if options.trim is None and delimiter != " " and _is_padded(dialect, lines):
         dialect = replace(dialect, trim=True)
-    if not quote or not (errors := _errors(dialect, lines)):
+    if not quote or not _errors(dialect, lines):
         return dialect
     text = "".join(lines)
     if options.escape is None and f"\\{quote}" in text and not _errors(replace(dialect, escape="\\"), lines):
@@ -76,7 +76,7 @@ def _detect_quoting(lines: list[str], delimiter: str, options: Options) -> Diale
         unquoted = replace(dialect, quote="")
         records = _content(unquoted, lines)
         rows = [each for each in records if len(each.fields) > 1] or records
-        if errors and len({len(each.fields) for each in rows}) == 1 and not rows[0].fields[0].startswith(quote):
+        if len({len(each.fields) for each in rows}) == 1 and not rows[0].fields[0].startswith(quote):
             return unquoted
     return dialect
 
@@ -104,8 +104,9 @@ def _is_padded(dialect: Dialect, lines: list[str]) -> bool:
     delimiter = dialect.delimiter
     parts = replace(dialect, trim=True).split_quoted("".join(lines))
     if delimiter != "\t" and len(parts) > len(dialect.split_quoted("".join(lines))):
-        trimmed, plain = _content(replace(dialect, trim=True), lines), _content(dialect, lines)
-        if all(len(each.fields) == common_width(trimmed) for each in trimmed[-len(plain) // 2 :]):
+        records = _content(replace(dialect, trim=True), lines)
+        widths = {len(each.fields) for each in records[len(records) // 2 :]}
+        if len(widths) == 1 and not any(each.error for each in records):
             return True
     bare = "q".join(dialect.split_quoted("".join(lines))[::2]).splitlines()
     rows = [each for each in bare if delimiter in each and each.strip(delimiter + " ") and not each.startswith("# ")]

@@ -13,7 +13,7 @@ from argosy.sql.shell.transfer.batch import MISSING, RowBatch, show
 from argosy.sql.shell.transfer.columns.names import find_column
 from argosy.sql.shell.transfer.options import Options
 from argosy.sql.shell.transfer.reading import lines
-from argosy.sql.shell.transfer.reading.json_stream import DECODER, JsonStream, JsonSyntaxError
+from argosy.sql.shell.transfer.reading.json_stream import COMMENT_PREFIXES, DECODER, JsonStream, JsonSyntaxError
 from argosy.sql.shell.transfer.reading.source import Source
 from argosy.sql.storage.catalog import Table
 
@@ -27,6 +27,7 @@ class JsonReader:
 
     typed = True
     delimiter = ""
+    quotes_everything = False
 
     def __init__(self, source: Source, options: Options, table: Table | None) -> None:
         if unsupported := [each for each in options.given if each in (*CSV_OPTIONS, "REPEATED HEADERS", "EMPTY ROWS")]:
@@ -54,18 +55,20 @@ class JsonReader:
         if stream.peek() != "{":
             return stream.peek() != "[" or (self._source.format == "jsonl" and self._has_object_lines(first=False))
         try:
-            arrays, keys = self._find_arrays(stream, "", 1)
+            arrays, others = self._find_arrays(stream, "", 1)
         except JsonSyntaxError:
             if self._has_object_lines(first=False):
                 return True
             raise
-        is_row = self._options.records == "" or (bool(keys) and all(find_column(each, self._names) for each in keys))
-        if stream.peek() or not arrays or is_row or (self._source.format == "jsonl" and len(keys) > 1):
+        named = [find_column(each.partition(".")[0], self._names) for each in (*arrays, *others)]
+        is_row = self._options.records == "" or all(named) or (self._source.format == "jsonl" and len(named) > 1)
+        if stream.peek() or not arrays or is_row:
             return self._has_object_lines(first=True)
-        if len(arrays) > 1 or (len(keys) > 1 and not self._names):
-            others = ", ".join(map(show, [each for each in keys if each != arrays[0]][:3] or arrays[1:4]))
+        # For an existing table, other keys are metadata if they name none of its columns.
+        if len(arrays) > 1 or (others and (any(named) or not self._names)):
+            beside = ", ".join(map(show, [*arrays[1:], *others][:3]))
             raise ShellError(
-                f"{self._source.path} is one JSON object, with records under {show(arrays[0])} beside {others}",
+                f"{self._source.path} is one JSON object, with records under {show(arrays[0])} beside {beside}",
                 f"add RECORDS '{arrays[0]}' to import those records, or RECORDS NONE to import the object as one row",
             )
         self._key = arrays[0]
@@ -80,25 +83,27 @@ class JsonReader:
             if len(reader.file.readline(lines.LINE_CHARACTERS_MAX)) == lines.LINE_CHARACTERS_MAX:
                 return False
         with self._source.open() as reader:
-            sample = [each.rstrip() for each in reader.take(100) if each.strip() and not each.startswith("//")]
+            sample = [
+                each.rstrip() for each in reader.take(100) if each.strip() and not each.startswith(COMMENT_PREFIXES)
+            ]
         if first:
-            return _parse_line(sample[0].strip())[0] is not None or (
-                _is_object_line(sample[0]) and "}{" not in sample[0]
-            )
+            line = sample[0].strip()
+            return _parse_line(line)[0] is not None or (_is_object_line(line) and "}{" not in line)
         return any(map(_is_object_line, sample[1:])) and sample[-1][:1] not in "]}" and sample[0].strip() != "["
 
     def _find_arrays(self, stream: JsonStream, prefix: str, depth: int) -> tuple[list[str], list[str]]:
-        """Consume an object. Returns the first paths of its arrays of objects, and its first keys."""
+        """Consume an object. Returns the first paths of its arrays of objects, and of its other values."""
         arrays: list[str] = []
-        keys: list[str] = []
+        others: list[str] = []
         for key in stream.members():
-            keys.append(key)
             if stream.peek() == "{" and depth < KEY_DEPTH_MAX and self._source.format != "jsonl":
-                arrays += self._find_arrays(stream, f"{prefix}{key}.", depth + 1)[0]
-            elif self._skip_value(stream):
-                arrays.append(prefix + key)
-            del arrays[COLUMNS_MAX:], keys[COLUMNS_MAX:]
-        return arrays, keys
+                nested_arrays, nested_others = self._find_arrays(stream, f"{prefix}{key}.", depth + 1)
+                arrays += nested_arrays
+                others += nested_others
+            else:
+                (arrays if self._skip_value(stream) else others).append(prefix + key)
+            del arrays[COLUMNS_MAX:], others[COLUMNS_MAX:]
+        return arrays, others
 
     def _skip_value(self, stream: JsonStream) -> bool:
         """Consume a value, and return whether it is an array that starts with an object."""
@@ -188,7 +193,9 @@ def _is_object_line(line: str) -> bool:
 def _line_items(reader: lines.LineReader) -> Iterator[list[Item]]:
     while batch := reader.take():
         numbered = enumerate(map(str.strip, batch), reader.line - len(batch))
-        yield [(number, *_parse_line(text)) for number, text in numbered if text and not text.startswith("//")]
+        yield [
+            (number, *_parse_line(text)) for number, text in numbered if text and not text.startswith(COMMENT_PREFIXES)
+        ]
 
 
 def _parse_line(text: str) -> tuple[Any, str]:

@@ -14,7 +14,9 @@ from argosy.sql.shell.transfer.batch import show
 BLOCK_CHARACTERS = 1 << 18
 VALUE_CHARACTERS_MAX = 16 << 20  # Far above the size limit of a row.
 TOKEN_CHARACTERS_MAX = 16  # A syntax error this close to the end of the buffer may be a token that was cut off.
-SPACE = re.compile(r"(?:\s++|//[^\r\n]*+)*+")  # Comments are not JSON, but people add them.
+# Comments and Markdown fences are not JSON, but people add them.
+COMMENT_PREFIXES = ("//", "```")
+SPACE = re.compile(r"(?:\s++|(?://|```)[^\r\n]*+)*+")
 
 
 def _parse_fraction(text: str) -> float | Decimal:
@@ -64,7 +66,7 @@ class JsonStream:
         while True:
             match = SPACE.match(self._text, self._position)
             end = match.end() if match else self._position
-            if end < len(self._text) - 1 or not self._read_more():
+            if end < len(self._text) - 2 or not self._read_more():
                 self._position = end
                 return self._text[end : end + 1]
 

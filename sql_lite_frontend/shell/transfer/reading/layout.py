@@ -17,11 +17,15 @@ from argosy.sql.shell.transfer.columns.names import find_column, is_line_column,
 from argosy.sql.shell.transfer.columns.profile import NULL_MARKERS, looks_like_value
 from argosy.sql.shell.transfer.options import Options
 from argosy.sql.shell.transfer.reading.dialect import COMMENT_PREFIXES, common_width
-from argosy.sql.shell.transfer.reading.records import Record, is_blank
+from argosy.sql.shell.transfer.reading.records import FIELDS_MAX, Record, is_blank
 from argosy.sql.storage.catalog import Table
 
 EXAMINED_ROWS = 50  # The number of rows that are compared with a possible header.
-HEADER_WORD = re.compile(r"id|\w*name|email|address|title|description|date|city|country|phone|code|category|status")
+# Words that are common in headers and rare as values, as `name_words` splits them.
+HEADER_WORDS = re.compile(
+    r"(?:\w+ ){0,2}(?:id|name)|(?:sur|first|last|full|user|f|l|vor|nach)name|e ?mail(?: address)?|address|title"
+    r"|description|date|city|country|phone|code|category|status"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +43,7 @@ class Layout:
 
 def detect_layout(path: Path, records: Sequence[Record], options: Options, table: Table | None) -> Layout:
     """Find the start of the table among the records of the sample. Raises `ShellError` if it is ambiguous."""
-    records = [each for each in records if not is_blank(each)]
+    records = [each._replace(fields=each.fields[: FIELDS_MAX + 1]) for each in records if not is_blank(each)]
     if not records:
         raise ShellError(f"cannot read the columns from the first line of {path}: the file is empty")
     names = options.columns or ([each.name for each in table.columns] if table else [])
@@ -82,6 +86,10 @@ def _filled(fields: Sequence[str]) -> list[str]:
     return [each.strip() for each in fields if each.strip() and each not in (EMPTY_TEXT, QUOTED_NULL)]
 
 
+def _used_width(record: Record) -> int:
+    return max((position for position, each in enumerate(record.fields, 1) if each.strip()), default=0)
+
+
 def _line(record: Record) -> str:
     return "the first line" if record.first == 1 else f"line {record.first:,}"
 
@@ -97,7 +105,9 @@ def _skip_preamble(path: Path, records: Sequence[Record], options: Options, name
     while start < len(records) - 1 and options.comment is None and _is_comment(records, start, width, names):
         start += 1
     first = records[start]
-    if options.header is False or _names_columns(first, names):
+    # Empty fields at the end of every row do not make the header look short.
+    width = max((_used_width(each) for each in records if len(each.fields) == width), default=width)
+    if options.header is False or (len(first.fields) >= width and _names_columns(first, names)):
         return start
     end = start
     while end < len(records) - 1 and _is_title(records[end], width, options.header is None):
@@ -108,7 +118,9 @@ def _skip_preamble(path: Path, records: Sequence[Record], options: Options, name
     all_text = len(header.fields) > 1 and not any(map(looks_like_value, header.fields))
     if _is_header(records, end, names) or (after_gap and all_text and not names and len(records) > end + 1):
         return end
-    if options.header is None and not names and all_text and len(_filled(first.fields)) == 1 < len(records) - end:
+    is_name = len(first.fields) == 1 and first.fields[0].isidentifier() and first.fields[0].islower()
+    doubtful = all_text and not is_name and len(_filled(first.fields)) == 1 < len(records) - end
+    if options.header is None and not names and doubtful:
         raise ShellError(
             f"{_line(first)} of {path} may be a title: it has only {show(_filled(first.fields)[0])}, but line "
             f"{header.first:,} has {len(header.fields)} fields",
@@ -167,14 +179,14 @@ def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options
     hint = f"add SKIP {first.last} if it is a title, or HEADER after the table name if it names the columns"
     if width > 2 and len(_filled(first.fields)) == 1:
         raise ShellError(f"{line} of {path} may be a title: only one of its {width} fields has text", hint)
-    if len(rows) < 3 or options.from_line > rows[0].first or any(map(looks_like_value, rows[0].fields)):
+    if len(rows) < 2 or options.from_line > rows[0].first or any(map(looks_like_value, rows[0].fields)):
         return
     second = rows[0]
     typed = [second.fields[each].strip() for each in value_columns(rows[1:], len(second.fields))]
-    texts = [each for each in _filled(typed) if each == "-" or each not in NULL_MARKERS]
-    sparse = len(_filled(second.fields)) < len(second.fields) or len(_filled(first.fields)) < width
+    texts = [each for each in _filled(typed) if each not in NULL_MARKERS or (each == "-" and not second.fields[0])]
+    sparse = not second.fields[0].strip() or len(_filled(first.fields)) < len(_filled(second.fields))
     repeated = list(map(loose_name, second.fields)) == list(map(loose_name, first.fields))
-    if texts and not repeated and (len(texts) > 1 or second.first > first.last + 1 or (sparse and texts != ["-"])):
+    if texts and not repeated and (len(set(texts)) > 1 or second.first > first.last + 1 or sparse):
         raise ShellError(
             f"the header of {path} may have two lines: line {second.first:,} has {show(texts[0])} "
             "above numbers or dates",
@@ -213,6 +225,6 @@ def _resembles_name(text: str, names: Sequence[str]) -> bool:
     words = name_words(text)
     if not 0 < len(words) <= 3 or "@" in text:
         return False
-    if HEADER_WORD.fullmatch(words[-1]):
+    if HEADER_WORDS.fullmatch(" ".join(words)):
         return True
     return len(text) > 2 and bool(get_close_matches(loose_name(text), map(loose_name, names), 1, 0.8))

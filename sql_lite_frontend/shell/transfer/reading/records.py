@@ -11,12 +11,14 @@ from itertools import repeat
 from typing import TYPE_CHECKING, NamedTuple
 
 from argosy.ranges.base.config import VALUE_BYTES_MAX
+from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, QUOTED_NULL
 from argosy.sql.shell.transfer.reading.lines import split_lines
 
 if TYPE_CHECKING:
     from _csv import Reader
 
+FIELDS_MAX = 4 * COLUMNS_MAX  # Spreadsheets add empty columns, which are not imported.
 UNCLOSED = "unexpected end of data"  # The message of the `csv` module for a quote that is still open at the end.
 TOO_LONG = f"a field has more than {VALUE_BYTES_MAX:,} characters"
 

@@ -86,7 +86,7 @@ def _scan_file(
         scan.run(on_batch)
     hint = "line {:,}: {}".format(*scan.first_rejected) if scan.first_rejected else ""
     if not reader.fields:
-        raise ShellError(f"{path} has no line with a JSON object", hint)
+        raise ShellError(f"{path} has no line with a JSON object, and no array of objects", hint)
     if table is None and not scan.row_count and not (len(reader.fields) == 1 and scan.empty_row_count):
         raise ShellError(f"cannot infer the column types, because {path} has no valid rows", hint)
     return source, reader, scan

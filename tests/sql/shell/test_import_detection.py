@@ -72,6 +72,7 @@ TWINS = {
     "german.csv": "Part No;Label;Cost\n7;Müsli;2,5\n8;tea;1.200,75\n",
     "grouped.csv": CLEAN.replace("1200.75", '"1,200.75"'),
     "title.csv": "Stock list\nAs of March 3, 2024\n\n" + CLEAN,
+    "long_title.csv": "Stock\nNorth\nMarch\nDraft\n" + CLEAN,
     "padded_title.csv": "Stock list,,\r\n,,\r\n" + CLEAN.replace("\n", "\r\n") + ",,\r\n",
     "comments.csv": "# made by a tool\n# a, b, c\n" + CLEAN + "# the end\n",
     "fence.csv": f"```csv\n{CLEAN}```\n",
@@ -175,6 +176,7 @@ AMBIGUOUS = {
         "quote",
         "QUOTE NONE",
     ),
+    "quote in CSV": ("f.csv", 'k,v\n1,"Open\n2,7"\n', "TEXT", "line 2 of", "quote", "QUOTE NONE"),
     "header again": ("f.csv", "k,v\na,b\nk,v\n", "TEXT", "line 3 of", "repeats the header", "REPEATED HEADERS SKIP"),
     "header reordered": ("f.csv", "k,v\n1,2\nv,k\n3,4\n", "TEXT", "line 3 of", "another order", None),
     "totals": ("f.csv", "k,v\na,2\nb,3\nTotal,5\n", "INTEGER", "line 4 of", "'Total'", "TO LINE 3"),
@@ -233,6 +235,8 @@ def test_versions_lists_and_units_stay_text(shell, load):
 def test_rounding_by_the_column_is_reported(shell, load):
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v NUMERIC(5, 1))")
     assert "f.csv:3: warning: column v rounds 2.25" in load("f.csv", column_file(["1.50", "2.25"]), "t")
+    stderr = load("f.csv", column_file(["0.30000000000000004", "9007199254740993"]), "u TYPES (v REAL)")
+    assert "f.csv:3: warning: column v rounds 9007199254740993" in stderr
 
 
 def test_quotes_that_are_text(shell, load):

@@ -32,7 +32,7 @@ from argosy.sql.planner.dml import column_default
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL, SHOWN_CHARS_MAX, RowBatch, show
 from argosy.sql.shell.transfer.columns.dates import ISO_DATES, read_timestamp, to_utc
 from argosy.sql.shell.transfer.columns.formats import ColumnFormat
-from argosy.sql.shell.transfer.columns.numbers import read_number
+from argosy.sql.shell.transfer.columns.numbers import REAL_DIGITS, read_number
 from argosy.sql.shell.transfer.columns.profile import TIME_TYPES
 from argosy.sql.storage.catalog import Column
 
@@ -81,19 +81,30 @@ class ColumnConverter:
                 values.append(None)
         return values
 
-    def report_rounding(self, lines: Sequence[int], values: Sequence[Any], warn: Report) -> None:
-        """Warn, once, of a value that has more decimal places than its NUMERIC(p, s) column keeps."""
-        column = self.column
-        if not column.digits or self._rounding_reported:
+    def report_rounding(self, batch: RowBatch, values: Sequence[Any], warn: Report) -> None:
+        """Warn, once, of a number that has more digits than its REAL or NUMERIC(p, s) column keeps."""
+        column, raw = self.column, batch.columns[self.position]
+        if self._rounding_reported or not (column.digits or (column.type is Type.REAL and self._may_round(raw))):
             return
-        for line, value in zip(lines, values, strict=True):
-            places = 0 if value is None else -value.as_tuple().exponent
-            if places > column.scale and any(value.as_tuple().digits[column.scale - places :]):
+        for line, each, value in zip(batch.lines, raw, values, strict=True):
+            if value is not None and each is not MISSING and self._is_rounded(str(each), value):
                 self._rounding_reported = True
-                warn(
-                    line, f"column {column.name} rounds {value:f} and any later values to {column.scale} decimal places"
-                )
+                kept = f"{column.scale} decimal places" if column.digits else "the precision of REAL"
+                warn(line, f"column {column.name} rounds {str(each)[:SHOWN_CHARS_MAX]} and any later values to {kept}")
                 return
+
+    def _may_round(self, raw: Sequence[Any]) -> bool:
+        # A JSON number is a float only if that keeps its digits.
+        return set(map(type, raw)) != {float} if self._typed else max(map(len, raw)) > REAL_DIGITS
+
+    def _is_rounded(self, text: str, value: Any) -> bool:
+        if self.column.digits:
+            _, digits, exponent = value.as_tuple()
+            return -exponent > self.column.scale and any(digits[self.column.scale + exponent :])
+        if len(text) <= REAL_DIGITS or text == repr(value):
+            return False
+        number = read_number(text, "." if self._typed else self._format.mark or ".")
+        return number is not None and Decimal(number) != Decimal(repr(value))
 
     def _convert_in_bulk(self, values: Sequence[Any]) -> Sequence[Any]:
         """Convert values in SQL's own format. Raises an error if one needs `_convert_cell`."""
@@ -201,7 +212,7 @@ def convert_batch(
     errors: dict[int, str] = {}
     columns = [each.convert(batch.columns[each.position], errors) for each in converters]
     for converter, values in zip(converters, columns, strict=True):
-        converter.report_rounding(batch.lines, values, warn)
+        converter.report_rounding(batch, values, warn)
     if not errors:
         return batch.lines, columns
     for position in sorted(errors):

@@ -238,11 +238,14 @@ class CsvReader:
         if record.error and record.last > record.first:
             message = f"{where} has an unclosed quote, or one that is closed badly in line {record.last:,}"
             raise ShellError(f"{where}: {TOO_LONG}" if record.error == TOO_LONG else message, QUOTE_HINT)
-        if self.delimiter != "\t" or self._options.quote is not None or record.error == TOO_LONG:
+        if self._options.quote is not None or record.error == TOO_LONG:
             return
-        if record.error or (
-            self._width > 1 and all(each.count("\t") == self._width - 1 for each in lines if each.strip())
-        ):
+        rows = [each.split(self.delimiter) for each in lines if each.strip()]
+        like_rows = not record.error and self._width > 1 and all(len(each) == self._width for each in rows)
+        # CSV is normally quoted, and its text often has commas. There, the lines must also start like rows.
+        if self.delimiter in ",;":
+            like_rows = like_rows and all(looks_like_value(each[0]) for each in rows)
+        if like_rows or (record.error and self.delimiter == "\t"):
             raise ShellError(
                 f"{where} has a quote that may be part of the text, or may start a quoted field",
                 "add QUOTE NONE if quotes are part of the text, or QUOTE '\"' if they enclose fields",

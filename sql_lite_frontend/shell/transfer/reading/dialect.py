@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import dropwhile
 
 from argosy.sql.shell.transfer.columns.names import find_column
 from argosy.sql.shell.transfer.columns.profile import looks_like_value
@@ -25,8 +26,13 @@ def detect_dialect(lines: list[str], options: Options, delimiter: str | None, na
 
 
 def common_width(records: Sequence[Record]) -> int:
-    """Return the most frequent number of fields. Of equally frequent numbers, the first one above 1 wins."""
-    counts = Counter(len(each.fields) for each in records if each.fields)
+    """Return the most frequent number of fields. Of equally frequent numbers, the first one above 1 wins.
+
+    Leading records with one field do not count if a table follows, because a table can have more titles than rows.
+    """
+    widths = [len(each.fields) for each in records if each.fields]
+    rest = list(dropwhile(lambda width: width == 1, widths))
+    counts = Counter(rest if len(rest) > 1 and len(set(rest)) == 1 else widths)
     return max(counts, key=lambda width: (counts[width], width > 1), default=0)
 
 

@@ -4,6 +4,7 @@ The records are objects: one per line, one after another, in an array, or in an 
 object. Except with one per line, the records are numbered from 1, and that number takes the place of the line.
 """
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -18,6 +19,7 @@ from argosy.sql.shell.transfer.reading.source import Source
 from argosy.sql.storage.catalog import Table
 
 KEY_DEPTH_MAX = 4  # How deep in nested objects the records are looked for.
+NEXT_OBJECT = re.compile(r"\}\s*\{")
 CSV_OPTIONS = ("NULL", "HEADER", "DELIMITER", "QUOTE", "ESCAPE", "TRIM", "SKIP", "COMMENT", "COLUMNS")
 Item = tuple[int, Any, str]  # A record's number, its value, and the reason if it is invalid.
 
@@ -88,7 +90,7 @@ class JsonReader:
             ]
         if first:
             line = sample[0].strip()
-            return _parse_line(line)[0] is not None or (_is_object_line(line) and "}{" not in line)
+            return _parse_line(line)[0] is not None or (_is_object_line(line) and not NEXT_OBJECT.search(line))
         return any(map(_is_object_line, sample[1:])) and sample[-1][:1] not in "]}" and sample[0].strip() != "["
 
     def _find_arrays(self, stream: JsonStream, prefix: str, depth: int) -> tuple[list[str], list[str]]:

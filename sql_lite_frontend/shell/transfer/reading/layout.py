@@ -8,6 +8,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
+from itertools import pairwise
 from pathlib import Path
 
 from argosy.sql.base.types import Type
@@ -198,7 +199,9 @@ def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options
 def _check_first_row(path: Path, first: Record, rows: Sequence[Record], table: Table, names: Sequence[str]) -> None:
     """Raise `ShellError` if a record that names no column of the table may still be a header or a title."""
     all_names = [each.name for each in table.columns]
-    if header := next((each for each in rows if len(each.fields) > 1 and _names_columns(each, all_names)), None):
+    after_gap = [each for before, each in pairwise((first, *rows)) if each.first > before.last + 1]
+    candidates = [each for each in rows if len(_filled(each.fields)) > 1] + after_gap
+    if header := next((each for each in candidates if _names_columns(each, all_names)), None):
         raise ShellError(
             f"line {header.first:,} of {path} looks like the header, but {_line(first)} comes before it",
             f"add SKIP {header.first - 1} if the lines before the header are titles, or NO HEADER if all are rows",

@@ -31,6 +31,7 @@ OUTSIDE = {
     "_parse_as_command": "sqlglot's parser calls it",
     "_parse_update": "sqlglot's parser calls it",
     "_parse_equality": "sqlglot's parser calls it",
+    "readinto": "`io.BufferedReader` calls it",
     "prec": "the decimal module reads it",
     "COORDINATION_SPACE": "a reserved key space",
     "RECORD_KIND": "a row kind whose position the storage format fixes",

@@ -60,7 +60,10 @@ class Scan:
 
     def _batches(self) -> Iterator[RowBatch]:
         first = self._options.from_line if self._table is None else 0
-        return (each.between(first, self._options.to_line) for each in self._reader.batches())
+        reader = self._reader
+        # The digits of JSON numbers matter only for the types of a new table.
+        batches = reader.batches(exact=self._table is None) if isinstance(reader, JsonReader) else reader.batches()
+        return (each.between(first, self._options.to_line) for each in batches)
 
     def _observe(self, batch: RowBatch) -> None:
         self._add_profiles()

@@ -8,9 +8,12 @@ import lzma
 import zipfile
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from argosy.sql.shell.transfer.reading import compression, csv_reader, json_stream, source
 from argosy.sql.shell.transfer.reading import lines as line_reader
+from argosy.sql.shell.transfer.reading.records import Dialect
 from tests.sql.shell.import_output import import_succeeded, rejected_lines
 
 CLEAN = "part_no,label,cost\n7,Müsli,2.5\n8,tea,1200.75\n"
@@ -302,6 +305,11 @@ def test_missing_json_key_is_the_default_and_null_is_null(shell, load, small_bat
     assert contents(shell)[1] == [(1, "open", None), (2, "open", None), (3, None, True), (4, "open", False)]
 
 
+@pytest.mark.parametrize("colon", [":", " :"])
+def test_duplicate_key_is_found_in_flat_json_lines(load, colon):
+    assert rejected_lines(load("f.jsonl", f'{{"k": 1}}\n{{"k": 2, "k"{colon} 3}}\n', "t")) == [2]
+
+
 def test_json_array_is_streamed_with_all_digits(shell, load, small_batches):
     text = '[{"k": 1, "v": 12345678901234567.89, "w": [1.10]}, {"k": 2, "k": 2}, 5, {"k": 4, "v": 1.5, "w": "a\\"]"}]'
     assert rejected_lines(load("f.json", text, "t")) == [2, 3]
@@ -348,3 +356,14 @@ def test_options_come_in_any_order(shell, load):
 )
 def test_invalid_option_is_explained(load, options, message):
     assert message in load("f.csv", CLEAN, f"t {options}")
+
+
+@settings(max_examples=300, derandomize=True, deadline=None)
+@given(
+    st.lists(st.sampled_from(["a", "NA", '"', '""', '"a,"', '"NA"', ",", "\n", "\r\n", "\r"]), min_size=1, max_size=9)
+)
+def test_fast_path_agrees_with_the_csv_module(pieces):
+    lines, dialect = line_reader.split_lines("".join(pieces)), Dialect(",", null="NA")
+    rows = [each.error or each.fields or [""] for each in dialect.records(lines, 1)]
+    columns = dialect.columns(lines, len(rows[0]))
+    assert columns is None or [list(row) for row in zip(*columns, strict=True)] == rows

@@ -24,7 +24,6 @@ from argosy.sql.base.values import (
     NUMERIC_DIGITS_MAX,
     SQL_TYPES,
     check_integer,
-    check_parameter,
     check_real,
     to_text,
 )
@@ -95,7 +94,8 @@ class ColumnConverter:
 
     def _may_round(self, raw: Sequence[Any]) -> bool:
         # A JSON number is a float only if that keeps its digits.
-        return set(map(type, raw)) != {float} if self._typed else max(map(len, raw)) > REAL_DIGITS
+        texts = [str(each) for each in raw if type(each) is not float] if self._typed else raw
+        return max(map(len, texts), default=0) > REAL_DIGITS
 
     def _is_rounded(self, text: str, value: Any) -> bool:
         if self.column.digits:
@@ -117,8 +117,14 @@ class ColumnConverter:
             non_null = [each for each in values if each is not None]
         if python_types == {str} and sql_type in COLUMN_PARSERS and self._format.mark != ",":
             converted = COLUMN_PARSERS[sql_type](non_null)
-        elif len(python_types) == 1 and SQL_TYPES.get(*python_types) is sql_type and sql_type is not Type.NUMERIC:
-            converted = list(map(check_parameter, non_null))
+        elif python_types == {int} and sql_type is Type.INTEGER:
+            converted = _check_integers(non_null)
+        elif python_types == {float} and sql_type is Type.REAL:
+            converted = non_null  # The JSON decoder returns only finite floats.
+        elif python_types == {bool} and sql_type is Type.BOOLEAN:
+            converted = non_null
+        elif python_types <= {float, Decimal} and sql_type is Type.REAL:
+            converted = list(map(check_real, map(float, non_null)))
         else:
             raise ValueError
         if len(non_null) == len(values):
@@ -255,11 +261,10 @@ def _check_number_syntax(values: Sequence[str]) -> Sequence[str]:
     return values
 
 
-def _parse_integers(values: Sequence[str]) -> list[int]:
-    converted = list(map(int, _check_number_syntax(values)))
-    if min(converted) < INTEGER_MIN or max(converted) > INTEGER_MAX:
+def _check_integers(values: Sequence[int]) -> Sequence[int]:
+    if min(values) < INTEGER_MIN or max(values) > INTEGER_MAX:
         raise ValueError
-    return converted
+    return values
 
 
 def _parse_reals(values: Sequence[str]) -> list[float]:
@@ -284,7 +289,7 @@ def _check_shape(pattern: re.Pattern[str], values: Sequence[str]) -> Sequence[st
 
 
 COLUMN_PARSERS: dict[Type, Callable[[Sequence[str]], Sequence[Any]]] = {
-    Type.INTEGER: _parse_integers,
+    Type.INTEGER: lambda values: _check_integers(list(map(int, _check_number_syntax(values)))),
     Type.REAL: _parse_reals,
     Type.TEXT: _check_texts,
     Type.BOOLEAN: lambda values: list(map(BOOLEAN_WORDS.__getitem__, map(str.lower, values))),

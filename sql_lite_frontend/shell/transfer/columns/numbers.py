@@ -32,6 +32,7 @@ NUMBER_PATTERNS = {mark: _number_pattern(mark) for mark in ".,"}
 NOT_A_DIGIT = re.compile("[^0-9]")
 PLAIN_NUMBERS = re.compile(r"(?:(?!-0\n)-?(?:0|[1-9][0-9]{0,14}+)(?:\.[0-9]++)?\n)*+")
 TWO_READINGS = re.compile(r"^-?[1-9][0-9]{0,2}\.[0-9]{3}$", re.MULTILINE)
+THREE_PLACES = re.compile(r"\.[0-9]{3}\n")  # Quicker to search for than `TWO_READINGS`.
 ONE_READING = re.compile(r"^(?!-?[1-9][0-9]{0,2}\.[0-9]{3}$).*\..*$", re.MULTILINE)
 FRACTION = re.compile(r"\.[0-9]+")
 PADDED_FRACTION = re.compile(r"\.[0-9]+0$", re.MULTILINE)
@@ -87,7 +88,7 @@ class NumberProfile:
         if not (self.has_fraction and "." in self.only) and (match := ONE_READING.search(joined)):
             self.only.setdefault(".", match[0])
             self.has_fraction = True
-        if "." not in self.either and (match := TWO_READINGS.search(joined)):
+        if "." not in self.either and THREE_PLACES.search(joined) and (match := TWO_READINGS.search(joined)):
             self.either["."] = match[0]
         if not self._infer:
             return

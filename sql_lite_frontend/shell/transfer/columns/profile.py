@@ -93,7 +93,7 @@ class ColumnProfile:
 
     def _json_texts(self, values: Sequence[Any]) -> Sequence[str]:
         """Record the JSON values whose type is their evidence, and return those that must be examined as text."""
-        if self.declared is Type.TEXT:
+        if self.declared is Type.TEXT or (self.declared in NUMBER_TYPES and str not in set(map(type, values))):
             return ()
         present = [each for each in values if each is not None and each is not MISSING]
         kinds = set(map(type, present))

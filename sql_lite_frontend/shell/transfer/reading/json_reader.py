@@ -5,7 +5,8 @@ object. Except with one per line, the records are numbered from 1, and that numb
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import repeat
 from typing import Any
 
 from argosy.sql.base.limits import COLUMNS_MAX
@@ -14,7 +15,14 @@ from argosy.sql.shell.transfer.batch import MISSING, RowBatch, show
 from argosy.sql.shell.transfer.columns.names import find_column
 from argosy.sql.shell.transfer.options import Options
 from argosy.sql.shell.transfer.reading import lines
-from argosy.sql.shell.transfer.reading.json_stream import COMMENT_PREFIXES, DECODER, JsonStream, JsonSyntaxError
+from argosy.sql.shell.transfer.reading.json_stream import (
+    COMMENT_PREFIXES,
+    DECODER,
+    FLAT_DECODER,
+    PLAIN_DECODER,
+    JsonStream,
+    JsonSyntaxError,
+)
 from argosy.sql.shell.transfer.reading.source import Source
 from argosy.sql.storage.catalog import Table
 
@@ -42,6 +50,7 @@ class JsonReader:
         self.fields: list[str] = []
         self._key = options.records or ""
         self._by_line = False
+        self._is_flat = True  # No line so far has had a nested object or a duplicate key.
         if not self._key:
             with source.open() as reader:
                 self._by_line = options.format == "jsonl" or self._detect(JsonStream(reader.file, str(source.path)))
@@ -121,11 +130,31 @@ class JsonReader:
                 self._source.on_read(stream.characters)
         return has_records
 
-    def batches(self) -> Iterator[RowBatch]:
-        """Yield the rows. Raises `ShellError` if there are too many keys, or if a JSON document is invalid."""
+    def batches(self, exact: bool = True) -> Iterator[RowBatch]:
+        """Yield the rows. Raises `ShellError` if there are too many keys, or if a JSON document is invalid.
+
+        Without `exact`, reading is faster, but fractions may be rounded and invalid records may be among the rows.
+        """
         with self._source.open() as reader:
-            for items in _line_items(reader) if self._by_line else self._document_items(reader):
-                yield self._to_batch(items, reader.position())
+            if not self._by_line:
+                yield from (self._sort_items(each, reader.position()) for each in self._document_items(reader))
+            while self._by_line and (texts := list(map(str.strip, reader.take()))):
+                numbers = range(reader.line - len(texts), reader.line)
+                if records := self._parse_exactly(texts) if exact else _parse_whole_lines(texts, PLAIN_DECODER):
+                    yield RowBatch(numbers, self._columns(numbers, records), bytes_read=reader.position())
+                    continue
+                content = (each for each in zip(numbers, texts, strict=True) if each[1])
+                items = [(line, *_parse_line(text)) for line, text in content if not text.startswith(COMMENT_PREFIXES)]
+                yield self._sort_items(items, reader.position())
+
+    def _parse_exactly(self, texts: list[str]) -> Sequence[dict[str, Any]] | None:
+        """Parse lines in bulk. Counting the keys in the text rules out duplicates faster than checking each object."""
+        if self._is_flat and (records := _parse_whole_lines(texts, FLAT_DECODER)):
+            text = "".join(texts)
+            self._is_flat = text.count('":') == sum(map(len, records)) and not any(f"{each}:" in text for each in " \t")
+            if self._is_flat:
+                return records
+        return _parse_whole_lines(texts, DECODER)
 
     def _document_items(self, reader: lines.LineReader) -> Iterator[list[Item]]:
         stream = JsonStream(reader.file, str(self._source.path))
@@ -154,21 +183,20 @@ class JsonReader:
                 else:
                     self._skip_value(stream)
 
-    def _to_batch(self, items: list[Item], bytes_read: int) -> RowBatch:
+    def _sort_items(self, items: list[Item], bytes_read: int) -> RowBatch:
+        numbers = [number for number, _, reason in items if not reason]
+        columns = self._columns(numbers, [record for _, record, reason in items if not reason])
+        return RowBatch(numbers, columns, [(number, reason) for number, _, reason in items if reason], [], bytes_read)
+
+    def _columns(self, numbers: Sequence[int], records: Sequence[dict[str, Any]]) -> list[list[Any]]:
+        """Add the new keys of the records to `fields`, and return the values by key."""
         known = set(self.fields)
-        numbers, records, rejected = [], [], []
-        for number, record, reason in items:
-            if reason:
-                rejected.append((number, reason))
-                continue
-            if not known.issuperset(record):
+        if not all(map(known.issuperset, records)):
+            for number, record in zip(numbers, records, strict=True):
                 self.fields += [each for each in record if each not in known]
                 self._check_key_count(len(self.fields), number)
                 known.update(record)
-            numbers.append(number)
-            records.append(record)
-        columns = [[each.get(key, MISSING) for each in records] for key in self.fields]
-        return RowBatch(numbers, columns, rejected, [], bytes_read)
+        return [list(map(dict.get, records, repeat(key), repeat(MISSING))) for key in self.fields]
 
     def _check_key_count(self, count: int, number: int) -> None:
         if count > COLUMNS_MAX:
@@ -192,12 +220,17 @@ def _is_object_line(line: str) -> bool:
     return line.startswith("{") and line.endswith("}")
 
 
-def _line_items(reader: lines.LineReader) -> Iterator[list[Item]]:
-    while batch := reader.take():
-        numbered = enumerate(map(str.strip, batch), reader.line - len(batch))
-        yield [
-            (number, *_parse_line(text)) for number, text in numbered if text and not text.startswith(COMMENT_PREFIXES)
-        ]
+def _parse_whole_lines(texts: list[str], decoder: Any) -> Sequence[dict[str, Any]] | None:
+    """Return the objects if each text is exactly one, and otherwise None. This is the fast path."""
+    try:
+        # For a line that starts with no value, the scanner raises StopIteration, which shortens the list.
+        results = list(map(decoder.scan_once, texts, repeat(0)))
+    except (ValueError, RecursionError):
+        return None
+    if len(results) < len(texts):
+        return None
+    records, ends = zip(*results, strict=True)
+    return records if set(map(type, records)) == {dict} and ends == tuple(map(len, texts)) else None
 
 
 def _parse_line(text: str) -> tuple[Any, str]:

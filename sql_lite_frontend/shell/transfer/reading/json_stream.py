@@ -10,6 +10,7 @@ from typing import Any, TextIO
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.batch import show
+from argosy.sql.shell.transfer.columns.numbers import REAL_DIGITS
 
 BLOCK_CHARACTERS = 1 << 18
 VALUE_CHARACTERS_MAX = 16 << 20  # Far above the size limit of a row.
@@ -21,8 +22,8 @@ SPACE = re.compile(r"(?:\s++|(?://|```)[^\r\n]*+)*+")
 
 def _parse_fraction(text: str) -> float | Decimal:
     """Return a float if that keeps the number's digits, and otherwise a `Decimal`. Raises `ValueError`."""
-    if repr(real := float(text)) == text:
-        return real
+    if (len(text) <= REAL_DIGITS and text[-1] != "0" and "e" not in text.lower()) or repr(float(text)) == text:
+        return float(text)
     try:
         if abs((number := Decimal(text)).adjusted()) <= NUMERIC_PLACES_MAX:
             return number
@@ -46,6 +47,8 @@ def _reject_constant(text: str) -> Any:
 DECODER = json.JSONDecoder(
     parse_float=_parse_fraction, parse_constant=_reject_constant, object_pairs_hook=_build_object
 )
+FLAT_DECODER = json.JSONDecoder(parse_float=_parse_fraction, parse_constant=_reject_constant)  # Allows duplicate keys.
+PLAIN_DECODER = json.JSONDecoder()  # Twice as fast, but it rounds fractions and checks less.
 LENIENT_DECODER = json.JSONDecoder(parse_int=str)  # Finds the end of a value that `DECODER` rejects.
 
 

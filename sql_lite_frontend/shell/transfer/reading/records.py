@@ -6,17 +6,15 @@ are therefore rewritten first: padding is removed, and a quoted field that would
 
 import csv
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import repeat
-from typing import TYPE_CHECKING, NamedTuple
+from typing import Any, NamedTuple
 
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, QUOTED_NULL
 from argosy.sql.shell.transfer.reading.lines import split_lines
-
-if TYPE_CHECKING:
-    from _csv import Reader
 
 FIELDS_MAX = 4 * COLUMNS_MAX  # Spreadsheets add empty columns, which are not imported.
 UNCLOSED = "unexpected end of data"  # The message of the `csv` module for a quote that is still open at the end.
@@ -51,22 +49,40 @@ class Dialect:
         start = rf"(?<![^{delimiter}\r\n]){' *+' if self.trim else ''}"
         return re.split(rf"{start}({quote}(?:{content})*+(?:{quote}|\Z))", text)
 
-    def columns(self, lines: list[str], width: int) -> list[list[str]] | list[tuple[str, ...]] | None:
+    def columns(self, lines: list[str], width: int) -> Sequence[Sequence[str]] | None:
         """Return the columns if every line is a record of `width` fields, and otherwise None. This is the fast path."""
-        text = "".join(lines)
-        if self.trim or (self.quote and self.quote in text) or max(map(len, lines)) > VALUE_BYTES_MAX:
-            try:
-                rows = list(self._reader(self._rewrite(lines)))
-            except csv.Error:
-                return None
-            regular = len(rows) == len(lines) and set(map(len, rows)) == {width}
-            return list(zip(*rows, strict=True)) if regular else None
-        if set(map(str.count, lines, repeat(self.delimiter))) != {width - 1}:
+        plain = not (self.trim or self.escape) and max(map(len, lines)) <= VALUE_BYTES_MAX
+        if plain and (fields := self._split_simple(lines, width)):
+            return [fields[position::width] for position in range(width)]
+        try:
+            rows = list(self._reader(self._rewrite(lines)))
+        except csv.Error:
             return None
+        regular = len(rows) == len(lines) and set(map(len, rows)) == {width}
+        return list(zip(*rows, strict=True)) if regular else None
+
+    def _split_simple(self, lines: list[str], width: int) -> list[str] | None:
+        """Return the fields of all lines in one list, unless a quoted field contains a quote or a line end.
+
+        Each quoted field is reduced to one quote while the text is split. This is several times as fast as `csv`.
+        """
+        text, quote = "".join(lines), self.quote
+        parts = text.split(quote) if quote else [text]
+        text = quote.join(parts[::2])
         if "\r" in text:
             text = text.replace("\r\n", "\n").replace("\r", "\n")
-        fields = text.removesuffix("\n").replace("\n", self.delimiter).split(self.delimiter)
-        return [fields[position::width] for position in range(width)]
+        rows = text.removesuffix("\n").split("\n")
+        if len(parts) % 2 == 0 or len(rows) != len(lines):
+            return None
+        if set(map(str.count, rows, repeat(self.delimiter))) != {width - 1}:
+            return None
+        fields = self.delimiter.join(rows).split(self.delimiter)
+        if not (quoted := parts[1::2]):
+            return fields
+        if fields.count(quote) != len(quoted):
+            return None
+        contents = map({self.null: QUOTED_NULL, "": EMPTY_TEXT}.get, quoted, quoted)
+        return [next(contents) if each == quote else each for each in fields]
 
     def records(self, lines: list[str], first_line: int) -> list[Record]:
         """Parse lines, of which the first has the number `first_line`."""
@@ -84,7 +100,7 @@ class Dialect:
             else:
                 return records
 
-    def _reader(self, lines: list[str]) -> "Reader":
+    def _reader(self, lines: list[str]) -> Any:
         csv.field_size_limit(VALUE_BYTES_MAX)
         if not self.quote:
             return csv.reader(lines, delimiter=self.delimiter, quoting=csv.QUOTE_NONE, quotechar=None)

@@ -18,7 +18,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/scenarios/embedded.py",
     ),
     "cbor2": ("node/base/codec.py",),
-    "msgspec": ("node/base/codec.py",),
+    "msgspec": ("node/base/codec.py", "sql_lite_frontend/shell/transfer/reading/json_reader.py"),
     "trio": (
         "node/drivers/*",
         "argosy/runtime/trio.py",

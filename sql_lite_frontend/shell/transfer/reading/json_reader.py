@@ -9,6 +9,8 @@ from collections.abc import Iterator, Sequence
 from itertools import repeat
 from typing import Any
 
+import msgspec
+
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.batch import MISSING, RowBatch, show
@@ -19,7 +21,6 @@ from argosy.sql.shell.transfer.reading.json_stream import (
     COMMENT_PREFIXES,
     DECODER,
     FLAT_DECODER,
-    PLAIN_DECODER,
     JsonStream,
     JsonSyntaxError,
 )
@@ -140,7 +141,7 @@ class JsonReader:
                 yield from (self._sort_items(each, reader.position()) for each in self._document_items(reader))
             while self._by_line and (texts := list(map(str.strip, reader.take()))):
                 numbers = range(reader.line - len(texts), reader.line)
-                if records := self._parse_exactly(texts) if exact else _parse_whole_lines(texts, PLAIN_DECODER):
+                if records := self._parse_exactly(texts) if exact else _parse_roughly(texts):
                     yield RowBatch(numbers, self._columns(numbers, records), bytes_read=reader.position())
                     continue
                 content = (each for each in zip(numbers, texts, strict=True) if each[1])
@@ -218,6 +219,15 @@ def _top_level(stream: JsonStream) -> Iterator[None]:
 
 def _is_object_line(line: str) -> bool:
     return line.startswith("{") and line.endswith("}")
+
+
+def _parse_roughly(texts: list[str]) -> Sequence[dict[str, Any]] | None:
+    """Return the objects like `_parse_whole_lines`, but faster, with rounded fractions and no check of the keys."""
+    try:
+        records: list[dict[str, Any]] = list(map(msgspec.json.Decoder(dict).decode, texts))
+    except (msgspec.DecodeError, ValueError, RecursionError):
+        return None
+    return records
 
 
 def _parse_whole_lines(texts: list[str], decoder: Any) -> Sequence[dict[str, Any]] | None:

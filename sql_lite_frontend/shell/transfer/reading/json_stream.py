@@ -48,7 +48,6 @@ DECODER = json.JSONDecoder(
     parse_float=_parse_fraction, parse_constant=_reject_constant, object_pairs_hook=_build_object
 )
 FLAT_DECODER = json.JSONDecoder(parse_float=_parse_fraction, parse_constant=_reject_constant)  # Allows duplicate keys.
-PLAIN_DECODER = json.JSONDecoder()  # Twice as fast, but it rounds fractions and checks less.
 LENIENT_DECODER = json.JSONDecoder(parse_int=str)  # Finds the end of a value that `DECODER` rejects.
 
 

@@ -17,11 +17,13 @@ from argosy.sql.shell.console.formats import FORMATTERS
 from argosy.sql.shell.console.splitter import is_command
 from argosy.sql.shell.meta_commands import COMMANDS
 from argosy.sql.shell.transfer.exporter import LEADING_OPTIONS
+from argosy.sql.shell.transfer.options import PARSERS
 from argosy.sql.storage.catalog import Table
 
 FILE_COMMANDS = ("\\i", "\\o", ".import", ".export")
 TABLE_COMMANDS = (".tables", ".schema", ".dump", "\\copy")
-IMPORT_OPTIONS = ("PRIMARY KEY (", "NULL '", "FROM LINE ")
+_OPENINGS = {"PRIMARY KEY": " (", "COLUMNS": " (", "TYPES": " (", "NULL": " '"}
+IMPORT_OPTIONS = tuple(name + _OPENINGS.get(name, " ") for name in PARSERS)
 WORD = re.compile(r"(?:([^\W\d]\w*)\.)?([^\W\d]\w*)?$")
 KEYWORDS = re.findall(
     r"\w+",

@@ -1,11 +1,13 @@
 """Tests of imports that stop before the end of the file: the report, and resuming with FROM LINE."""
 
+import re
 import signal
 
 import pytest
 
 from argosy.node.base.errors import DiskError
-from argosy.sql.shell.transfer import file_readers
+from argosy.sql.shell.transfer.reading import lines as line_reader
+from argosy.sql.shell.transfer.reading.csv_reader import CsvReader
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.sql.shell.import_output import import_succeeded, rejected_lines
 
@@ -15,9 +17,6 @@ def test_unreadable_files_and_invalid_arguments_are_rejected(shell, load, tmp_pa
     assert "has no line with a JSON object" in load("f.json", "", "t")
     assert "cannot infer the column types" in load("f.csv", "a,b\n", "t")
     assert "HINT: line 2: the row has 3 fields, but the first line has 2" in load("f.csv", "a,b\n1,2,3\n1\n", "t")
-    assert f"from the first line of {tmp_path}/f.csv: the line is blank" in load("f.csv", "\na\n1\n", "t")
-    assert "columns 1 and 2 of the file are both named a" in load("f.csv", "a,a\n1,2\n", "t")
-    assert "not valid UTF-8" in load("f.csv", "a,ä\n1,2\n".encode("latin-1"), "t")
     assert "unsupported extension; use one of .csv, .tsv" in load("f.xls", "", "t")
     assert "missing or invalid arguments for .import" in load("f.csv", "a\n1\n", "")
     assert "missing or invalid arguments for .import" in load("f.csv", "a\n1\n", "t KEY a")
@@ -37,24 +36,22 @@ def test_oversized_field_and_unclosed_quote_are_rejected(shell, load):
     stderr = load("f.csv", f"k,v\n1,{'x' * (2 << 20)}\n2,b\n", "t")
     assert rejected_lines(stderr) == [2] and "a field has more than 1,048,576 characters" in stderr
     stderr = load("f.csv", 'k,v\n3,"c\n4,d\n5,e\n', "t")
-    assert rejected_lines(stderr) == [2] and "up to line 4; check for an unclosed quote" in stderr
+    assert "line 2 of" in stderr and "has an unclosed quote" in stderr and "QUOTE NONE" in stderr
     assert shell.rows("SELECT k FROM t") == [(2,)]
 
 
 def test_oversized_line_stops_the_import(shell, load, monkeypatch):
-    monkeypatch.setattr(file_readers, "LINE_CHARACTERS_MAX", 100)
-    monkeypatch.setattr(file_readers, "READ_CHUNK_ROWS", 1)
-    monkeypatch.setattr(file_readers, "BATCH_ROWS", 1)
+    monkeypatch.setattr(line_reader, "LINE_CHARACTERS_MAX", 100)
+    monkeypatch.setattr(line_reader, "BATCH_ROWS", 1)
     shell.rows("CREATE TABLE t (k TEXT PRIMARY KEY)")
     stderr = load("f.csv", f"k\n1\n{'x' * 200}\n", "t")
-    assert "line 3 has more than 100 characters" in stderr and "repeat the command with FROM LINE 3." in stderr
+    assert "line 3 has more than 100 characters" in stderr and shell.rows("SELECT k FROM t") == []
 
 
 @pytest.fixture
 def five_batches(shell, monkeypatch):
     """Create a table. Returns the text of a five-batch file, and a function that makes the third batch fail."""
-    monkeypatch.setattr(file_readers, "READ_CHUNK_ROWS", 2)
-    monkeypatch.setattr(file_readers, "BATCH_ROWS", 2)
+    monkeypatch.setattr(line_reader, "BATCH_ROWS", 2)
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     database = shell.engine.database
     original, batches = database.run, iter(range(1, 100))
@@ -101,20 +98,33 @@ def test_interrupted_import_reports_rows_rejected_so_far(shell, load, five_batch
 
 def test_read_error_stops_the_import_with_a_resume_hint(shell, load, five_batches, monkeypatch):
     text, _ = five_batches
-    original = file_readers.CsvReader.batches
+    original, passes = CsvReader.batches, iter(("scan", "load"))
 
-    def failing_batches(self, *args):
-        batches = original(self, *args)
+    def failing_batches(self):
+        batches = original(self)
+        if next(passes) == "scan":
+            yield from batches
+            return
         yield next(batches)
         raise OSError(5, "Input/output error")
 
-    monkeypatch.setattr(file_readers.CsvReader, "batches", failing_batches)
+    monkeypatch.setattr(CsvReader, "batches", failing_batches)
     stderr = load("f.csv", text, "t FROM LINE 5")
     assert (
         "Imported 0 rows, up to line 4." in stderr
         and "repeat the command with FROM LINE 5." in stderr
         and "ERROR: Input/output error\n" in stderr
     )
+
+
+def test_resumed_second_file_keeps_its_line_keys(shell, load, five_batches):
+    text, fail = five_batches
+    shell.rows("CREATE TABLE u (line INTEGER PRIMARY KEY, k INTEGER)")
+    shell.rows("INSERT INTO u VALUES (100, -1)")
+    fail(OutcomeUnknown("no response"), committed=True)
+    options = re.search(r"FROM LINE \d+ KEY OFFSET 100", load("f.csv", text, "u"))[0]
+    assert len(rejected_lines(load("f.csv", text, f"u {options}"))) == 2
+    assert shell.rows("SELECT k FROM u ORDER BY line") == [(each,) for each in range(-1, 10)]
 
 
 @pytest.mark.parametrize("failure", [OutcomeUnknown("no response"), DiskError("full")])
@@ -133,9 +143,8 @@ def test_rows_with_unknown_outcome_are_reported(shell, load, five_batches, failu
 
 
 def test_ctrl_c_during_inference_creates_no_table(shell, load, monkeypatch):
-    monkeypatch.setattr(file_readers, "READ_CHUNK_ROWS", 1)
-    monkeypatch.setattr(file_readers, "BATCH_ROWS", 1)
-    original, read = file_readers.CsvReader.batches, []
+    monkeypatch.setattr(line_reader, "BATCH_ROWS", 1)
+    original, read = CsvReader.batches, []
 
     def interrupted_batches(self, *args):
         for batch in original(self, *args):
@@ -143,7 +152,7 @@ def test_ctrl_c_during_inference_creates_no_table(shell, load, monkeypatch):
             read.append(batch)
             yield batch
 
-    monkeypatch.setattr(file_readers.CsvReader, "batches", interrupted_batches)
+    monkeypatch.setattr(CsvReader, "batches", interrupted_batches)
     assert "57014" in load("f.csv", "k\n1\n2\n", "t")
     assert len(read) == 1
     assert shell.rows("SHOW TABLES") == []

@@ -243,7 +243,7 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
 @json_option
 def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     """Compare point gets and durable puts of an embedded database with SQLite and LMDB, in alternating runs."""
-    from argosy.bench.scenarios.embedded import run
+    from argosy.bench.scenarios.local.embedded import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
 
@@ -260,7 +260,7 @@ def event_loops(tasks: int, seconds: float, runs: int, seed: int, as_json: bool)
     The tasks share one database: first an embedded one, then a connection to a node in another process. Every value
     read is verified. `cpu_us_per_request_all` is the CPU time of the process that runs the tasks.
     """
-    from argosy.bench.scenarios.event_loops import run
+    from argosy.bench.scenarios.local.event_loops import run
 
     run_and_print(as_json, lambda progress: run(tasks, seconds, runs, seed, progress))
 
@@ -276,7 +276,7 @@ def sql(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     The statements are a SELECT and an UPDATE by primary key, a join of ten rows, an aggregate over 100,000 rows, and a
     bulk load with executemany. SQLite uses a file in WAL mode with synchronous=FULL. Every row read is verified.
     """
-    from argosy.bench.scenarios.sql import run
+    from argosy.bench.scenarios.local.sql import run
 
     run_and_print(as_json, lambda progress: chain.from_iterable(run(seconds, runs, seed, progress)))
 
@@ -395,7 +395,7 @@ def failover(trials: int, as_json: bool) -> None:
 @json_option
 def takeover(trials: int, as_json: bool) -> None:
     """Measure the time from the SIGKILL of a shared directory's owner to the next acknowledged write."""
-    from argosy.bench.scenarios.takeover import run
+    from argosy.bench.scenarios.local.takeover import run
 
     run_and_print(as_json, lambda progress: run(trials, progress))
 
@@ -409,7 +409,7 @@ def takeover(trials: int, as_json: bool) -> None:
 @json_option
 def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
     """Measure the speed of the simulator with three nodes, ten ranges, 100 writes per second and injected faults."""
-    from argosy.bench.scenarios.simulator import run
+    from argosy.bench.scenarios.local.simulator import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, profile, progress))
 
@@ -424,7 +424,7 @@ def policy(nodes: int, ranges: int, mixed: bool, as_json: bool) -> None:
 
     One node dies. The output gives the rounds and moves needed to recover, and the CPU time per round.
     """
-    from argosy.bench.scenarios.policy import run
+    from argosy.bench.scenarios.local.policy import run
 
     run_and_print(as_json, lambda progress: run(nodes, ranges, mixed))
 

@@ -66,7 +66,7 @@ class ClusterConnection:
     ) -> None:
         """Prepare a connection. `timeout` replaces the default limits of the first reply and of each operation.
 
-        A `Path` is the data directory of a gateway, for `argosy/runtime/shared/connection.py`.
+        A `Path` is the data directory of a relay, for `argosy/runtime/shared/connection.py`.
         """
         seeds = [str(addresses)] if isinstance(addresses, Path) else list(dict.fromkeys(parse_address_list(addresses)))
         self._seeds = seeds
@@ -75,7 +75,7 @@ class ClusterConnection:
         self.connect_timeout = timeout or CONNECT_TIMEOUT_SECONDS
         self.clock = Clock()
         self._resolver = DnsResolver()
-        self.client = Client(seeds, random.Random(os.urandom(16)).random, via_gateway=isinstance(addresses, Path))
+        self.client = Client(seeds, random.Random(os.urandom(16)).random, via_relay=isinstance(addresses, Path))
         self.transport = Transport(self._hello, contexts, self._resolver, self._on_transport_event)
         self.core = KvDatabase(self.client.router, timeout=timeout or OPERATION_TIMEOUT_SECONDS, nearest=nearest)
         self.dial_failures: dict[int, str] = {}  # failure reasons by connection id, until a node answers

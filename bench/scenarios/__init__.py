@@ -7,12 +7,7 @@
 - `scale`: the cost of a request by cluster size.
 - `events`: latency during a split, a replica move, a crash and a join.
 - `failover`: the write outage after a leader is killed.
-- `takeover`: the write outage after the owner of a shared directory is killed.
 - `idle`: the CPU and memory cost of idle ranges.
-- `embedded`: an embedded database compared with SQLite and LMDB.
-- `event_loops`: the async API under asyncio compared with trio.
-- `sql`: embedded SQL compared with SQLite.
-- `policy`: the scheduler on a model of a large cluster.
-- `simulator`: the speed of the simulator.
 - `check`: consistency checks on real nodes.
+- `local`: the benchmarks that need no multi-node cluster.
 """

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 from argosy.bench.harness import etcd
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow
-from argosy.bench.scenarios import bank, embedded, events, failover, idle, kv, scale, sql, ycsb
+from argosy.bench.scenarios import bank, events, failover, idle, kv, scale, ycsb
+from argosy.bench.scenarios.local import embedded, sql
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

@@ -11,7 +11,7 @@ from argosy.bench.harness.processes import child_pids, cpu_seconds, free_ports, 
 from argosy.bench.harness.wire_client import RequestTemplate
 from argosy.bench.results import console
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
-from argosy.bench.scenarios import policy
+from argosy.bench.scenarios.local import policy
 from argosy.node.base.codec import encode
 from argosy.node.protocol.messages import NotLeader
 from argosy.ranges.base.keys import USER_SPACE

@@ -15,7 +15,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/storage/log/store.py",
         "node/storage/state/format.py",
         "node/storage/state/writer_process.py",
-        "bench/scenarios/embedded.py",
+        "bench/scenarios/local/embedded.py",
     ),
     "cbor2": ("node/base/codec.py",),
     "msgspec": ("node/base/codec.py", "sql_lite_frontend/shell/transfer/reading/json_reader.py"),

@@ -38,7 +38,7 @@ from argosy.ranges.routing.router import Router
 from argosy.txn.client.flow_control import SendWindows
 
 REDIAL_SECONDS = 0.2
-GATEWAY_REDIAL_SECONDS = 0.02  # A dial to a gateway stays on this machine, and fails at once.
+RELAY_REDIAL_SECONDS = 0.02  # A dial to a relay stays on this machine, and fails at once.
 DIAL_TIMEOUT_SECONDS = 5.0  # A dial that takes longer is repeated.
 SEED_TIMEOUT_SECONDS = 1.0  # If a seed has not answered after this long, the next seed is dialed too.
 PD_REFRESH_SECONDS = 10.0  # how often an active client refreshes the placement driver's addresses
@@ -67,17 +67,17 @@ class Client:
     6. A seed that answers may know only nodes that are gone. In that case each of the other seeds is dialed once too.
     7. Requests pass through a send window (`txn/client/flow_control.py`), except timestamp and route requests, on which
        other requests depend.
-    8. With `via_gateway`, the only seed is the client's gateway, which proxies the requests for all other nodes. Such a
+    8. With `via_relay`, the only seed is the client's relay, which proxies the requests for all other nodes. Such a
        client never dials another address, and so needs no certificate.
     """
 
     def __init__(
-        self, seeds: Sequence[str], rng: Callable[[], float], cluster: bytes = b"", via_gateway: bool = False
+        self, seeds: Sequence[str], rng: Callable[[], float], cluster: bytes = b"", via_relay: bool = False
     ) -> None:
         self.cluster = cluster
-        self._via_gateway = via_gateway
-        self._gateway_node = 0  # the gateway's node id, once it has answered
-        self._redial_seconds = GATEWAY_REDIAL_SECONDS if via_gateway else REDIAL_SECONDS
+        self._via_relay = via_relay
+        self._relay_node = 0  # the relay's node id, once it has answered
+        self._redial_seconds = RELAY_REDIAL_SECONDS if via_relay else REDIAL_SECONDS
         self.coroutines = CoroutineRunner(self._send)
         self.range_cache = RangeCache()
         self.router = Router(self.range_cache, rng, lambda: self.coroutines.now)
@@ -268,8 +268,8 @@ class Client:
         self._dial_slow_at.pop(hello.node, None)
         self._node_by_connection[conn_id] = hello.node
         self._seed_dials = 0
-        if self._via_gateway:
-            self._gateway_node = hello.node
+        if self._via_relay:
+            self._relay_node = hello.node
         self._connection_by_node.setdefault(LOCAL_NODE, conn_id)
         self._next_dial_at.pop(hello.node, None)
         self._next_dial_at.pop(SEED_NODE, None)
@@ -297,7 +297,7 @@ class Client:
             if self._connection_by_node.get(node_id) == event.conn_id:
                 del self._connection_by_node[node_id]
                 self.coroutines.on_disconnect(node_id)
-        if self._via_gateway:
+        if self._via_relay:
             for node_id in self.range_cache.nodes():
                 self.coroutines.on_disconnect(node_id)
         if self._node_by_connection:
@@ -344,8 +344,8 @@ class Client:
     def _send_request(self, node: int, row: RequestRow) -> None:
         if len(row[3]) >= LARGE_TRANSFER_BYTES:
             self.coroutines.record_transfer(node, len(row[3]))
-        if self._via_gateway and node != LOCAL_NODE:
-            if node != self._gateway_node:
+        if self._via_relay and node != LOCAL_NODE:
+            if node != self._relay_node:
                 row = wrap_for_proxy(node, row, (LOCAL_NODE,))[1]
             node = LOCAL_NODE
         conn_id = self._connection_by_node.get(node)
@@ -376,7 +376,7 @@ class Client:
 
     def _proxy(self, node: int, row: RequestRow) -> bool:
         """Send a request through another node. If no connection is usable, dial other nodes and return False."""
-        if self._via_gateway:
+        if self._via_relay:
             return False
         conn_ids = [conn_id for conn_id in self._node_by_connection if conn_id not in self._detector.suspects]
         if not conn_ids:

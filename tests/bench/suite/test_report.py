@@ -17,10 +17,10 @@ from argosy.bench.results.environment import environment_row
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
 from argosy.bench.scenarios import events
-from argosy.bench.scenarios.embedded import BACKENDS
 from argosy.bench.scenarios.events import ClusterEvent
+from argosy.bench.scenarios.local.embedded import BACKENDS
+from argosy.bench.scenarios.local.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
 from argosy.bench.scenarios.scale import scaling_ratio
-from argosy.bench.scenarios.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
 from argosy.bench.suite import html, plots
 from argosy.bench.suite.sections import SECTIONS, Section
 from argosy.bench.suite.suite import Suite

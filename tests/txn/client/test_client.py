@@ -374,9 +374,9 @@ def test_unanswered_timestamp_batches_are_evicted():
     assert harness.outcomes == [None] * (2 * TIMESTAMP_BATCHES_MAX + 100)
 
 
-def test_client_with_a_gateway_proxies_through_it_and_dials_nothing_else():
+def test_client_with_a_relay_proxies_through_it_and_dials_nothing_else():
     harness = ClientHarness()
-    harness.client = Client(["gateway"], lambda: 0.5, via_gateway=True)
+    harness.client = Client(["relay"], lambda: 0.5, via_relay=True)
     harness.connect(1, 11)
     harness.send(1, 2)
     effects = harness.step()
@@ -386,4 +386,4 @@ def test_client_with_a_gateway_proxies_through_it_and_dials_nothing_else():
     harness.step(Disconnected(11, 1))
     assert harness.outcomes == [(None, None)], "both requests are ambiguous at once"
     harness.send(1, 2)
-    assert harness.step().dials == [(0, "gateway")]
+    assert harness.step().dials == [(0, "relay")]

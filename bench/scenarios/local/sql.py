@@ -19,7 +19,7 @@ from argosy import dbapi
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, ratio_row
-from argosy.bench.scenarios.embedded import rate_row
+from argosy.bench.scenarios.local.embedded import rate_row
 
 CUSTOMERS = 10_000
 ORDERS = 100_000

@@ -19,7 +19,7 @@ from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, ratio_row
-from argosy.bench.scenarios.embedded import KEYS, VALUE, rate_row
+from argosy.bench.scenarios.local.embedded import KEYS, VALUE, rate_row
 from argosy.bench.workloads.keys import numeric_key
 
 WARMUP_FRACTION = 0.2  # The unmeasured time before each run, as a fraction of its length.

@@ -1,6 +1,6 @@
 """Tests that `bench simulator` runs the configuration that it reports."""
 
-from argosy.bench.scenarios import simulator
+from argosy.bench.scenarios.local import simulator
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation
 

@@ -6,8 +6,8 @@ import pytest
 
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ratio_row
-from argosy.bench.scenarios import sql
-from argosy.bench.scenarios.embedded import rate_row
+from argosy.bench.scenarios.local import sql
+from argosy.bench.scenarios.local.embedded import rate_row
 
 
 @pytest.fixture

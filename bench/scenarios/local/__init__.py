@@ -1,0 +1,9 @@
+"""The benchmarks that need no multi-node cluster.
+
+- `takeover`: the write outage after the owner of a shared directory is killed.
+- `embedded`: an embedded database compared with SQLite and LMDB.
+- `event_loops`: the async API under asyncio compared with trio.
+- `sql`: embedded SQL compared with SQLite.
+- `policy`: the scheduler on a model of a large cluster.
+- `simulator`: the speed of the simulator.
+"""

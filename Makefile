@@ -79,7 +79,7 @@ compiled: $(READY)
 
 # Only the real-process tests run here. The others inject their own components into a node, which compiled classes refuse.
 test-compiled: compiled
-	cp -r pyproject.toml tests build/compiled
+	cp -r pyproject.toml tests examples build/compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench
 

@@ -390,7 +390,7 @@ def failover(trials: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(trials, progress))
 
 
-@main.command(short_help="Measure the write outage after the owner of a shared directory is killed.")
+@main.command(short_help="Measure the pause when a shared directory changes owner.")
 @click.option("--trials", default=10, type=click.IntRange(1, 100), help="Kill the owner this many times.")
 @json_option
 def takeover(trials: int, as_json: bool) -> None:

@@ -69,7 +69,7 @@ RULES = {
     "F2: a missing reply is not an abort": (
         TxnCommitter,
         "_commit_one_phase",
-        "raise write_error(result, contended)",
+        "raise write_error(result, contended, conflict_key)",
         "raise Aborted('')",
     ),
     "an unresponsive coordinator is not an abort": (

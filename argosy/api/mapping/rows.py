@@ -16,7 +16,16 @@ MARKER = b"\xfe"
 NAME_BYTES_MAX = 100
 SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message
 CLEAR_BATCH_KEYS = 2_000  # keys per transaction of `clear(atomic=False)`
-MISSING: Any = object()
+
+
+class _Missing:
+    """The default of an optional argument for which None is a value."""
+
+    def __repr__(self) -> str:
+        return "<no default>"
+
+
+MISSING: Any = _Missing()
 
 
 class RowFormat:

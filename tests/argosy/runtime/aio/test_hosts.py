@@ -39,7 +39,8 @@ print("trio" in sys.modules)
 def test_async_with_outside_an_event_loop_suggests_an_alternative(tmp_path):
     with pytest.raises(RuntimeError, match=r"needs a running asyncio or trio event loop.*using `with`"):
         argosy.open(tmp_path / "data").__aenter__().send(None)
-    assert not (tmp_path / "data").exists()
+    with argosy.open(tmp_path / "data") as db:  # The failed attempt has released the directory.
+        assert db.count() == 0
 
 
 def test_simulated_cluster_refuses_asyncio():

@@ -152,8 +152,9 @@ def ballot(number):
 
 @pytest.mark.parametrize("workers", [1, 3])
 def test_fastapi_service(tmp_path, workers):
-    # uvicorn kills a worker that misses a health check, which a busy machine can cause.
-    options = ("--workers", str(workers), "--timeout-worker-healthcheck", "120", "--no-access-log")
+    # uvicorn kills a worker that misses a health check, which a busy machine can cause. If a worker is killed during a
+    # check, uvicorn ignores signals until that check times out, so the timeout must stay well below SECONDS.
+    options = ("--workers", str(workers), "--timeout-worker-healthcheck", "30", "--no-access-log")
     with serve("fastapi_service", tmp_path, "uvicorn", "--fd", "{fd}", *options) as server:
         write_concurrently(server, map(order_or_profile, [*range(80), *range(10)]))
         assert server.get("/totals") == totals_of(range(0, 80, 2))

@@ -37,7 +37,7 @@ def test_error_survives_pickling(error):
 
 
 def test_abort_without_a_conflict_has_no_key():
-    assert argosy.Aborted("why").key is None
+    assert argosy.Aborted("why").key == b"", "released programs rely on bytes"
 
 
 def test_wait_die_abort_names_the_key():

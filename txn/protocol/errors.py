@@ -20,12 +20,12 @@ class Aborted(ArgosyError):
     """The transaction was aborted, and none of its writes will ever be visible. Retrying is safe.
 
     If the cause was a conflict, `key` is a key that another transaction changed after this one read it, or that another
-    transaction was writing. Otherwise `key` is None.
+    transaction was writing. Otherwise `key` is empty.
     """
 
     def __init__(self, why: str, key: bytes | None = None) -> None:
         super().__init__(why)
-        self.key = key
+        self.key = key or b""
 
 
 @public

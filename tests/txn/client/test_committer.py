@@ -461,7 +461,7 @@ def test_txn_ids_are_unique():
 
 
 @pytest.mark.parametrize(
-    ("reply", "key"), [(ConflictKeyResponse(Z), b"z"), (ConflictKeyResponse(None), None), (None, None)]
+    ("reply", "key"), [(ConflictKeyResponse(Z), b"z"), (ConflictKeyResponse(None), b""), (None, b"")]
 )
 def test_abort_by_the_coordinator_asks_for_the_key(reply, key):
     harness, to_commit = RouterHarness(scripted_responder(TxnAborted(), reply), LEFT, RIGHT), commit_set(A, Z)

@@ -7,18 +7,18 @@ Each list in this directory (`raft.txt`, `leases.txt`, …) has one paragraph pe
     +     if not up_to_date or raft.leader:
 
 The first line gives the mutant's name, what it breaks (a rule, a section of the Raft paper, or a few words), and the
-file. The other lines are whole source lines, marked as removed (`-`), added (`+`) or unchanged (two spaces). The
-original lines must occur in the file exactly once. A paragraph that starts with `#` is a comment.
+file. A fourth field names the workloads that reach the code, separated by commas, if the general ones do not. The other
+lines are whole source lines, marked as removed (`-`), added (`+`) or unchanged (two spaces). The original lines must
+occur in the file exactly once. A paragraph that starts with `#` is a comment.
 """
 
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from argosy.testing.workloads import WORKLOADS
-
 ROOT = Path(__file__).resolve().parents[2]
-LISTS = ("raft", "leases", "node", "link", "disk", "ranges", "txn", "sql")
+LISTS = tuple(sorted(path.stem for path in Path(__file__).parent.glob("*.txt")))
+GENERAL_WORKLOADS = ("bank", "counters", "cycle", "followers", "lists", "registers", "sets")
 PACKAGES = ("argosy", "bench", "sql_lite_frontend", "txn", "ranges", "node", "tests")
 
 
@@ -32,6 +32,7 @@ class Mutant:
     path: str
     before: str
     after: str
+    own_workloads: tuple[str, ...] = ()
 
     @property
     def workloads(self) -> list[str]:
@@ -40,8 +41,9 @@ class Mutant:
         Only `sql` reaches the SQL front end, and the other workloads exercise the lower layers faster. Every second run
         uses `crowd`, the contention workload, which reaches the most code paths.
         """
-        others = sorted(WORKLOADS.keys() - {"sql", "crowd"})
-        return ["sql"] if self.part == "sql" else [name for other in others for name in ("crowd", other)]
+        if self.own_workloads:
+            return list(self.own_workloads)
+        return ["sql"] if self.part == "sql" else [name for other in GENERAL_WORKLOADS for name in ("crowd", other)]
 
     @property
     def files(self) -> bool:
@@ -66,10 +68,11 @@ def listed(part: str) -> list[Mutant]:
 
 
 def _parse(part: str, lines: list[str]) -> Mutant:
-    name, rule, path = (each.strip() for each in lines[0].split("|"))
+    name, rule, path, *rest = (each.strip() for each in lines[0].split("|"))
     before = [line[2:] for line in lines[1:] if line[:1] != "+"]
     after = [line[2:] for line in lines[1:] if line[:1] != "-"]
-    return Mutant(part, name, rule, path, "\n".join((*before, "")), "\n".join((*after, "")))
+    workloads = tuple(each.strip() for field in rest for each in field.split(","))
+    return Mutant(part, name, rule, path, "\n".join((*before, "")), "\n".join((*after, "")), workloads)
 
 
 def plant(mutant: Mutant | None, directory: Path) -> None:

@@ -19,7 +19,7 @@ NUMBER = re.compile(r"\d+")
 
 
 def main(directory: Path | None) -> None:
-    for seed, workload in enumerate(sorted(WORKLOADS), FIRST_SEED):
+    for seed, workload in enumerate(WORKLOADS, FIRST_SEED):
         lines: list[str] = []
         simulation = RunConfig(seed, workload, SECONDS).create_simulation()
         enable_trace(simulation, lines.append)

@@ -15,8 +15,13 @@ from argosy.testing.workloads import WORKLOADS
 from tests.simulator.regression_seeds import REGRESSION_RUNS
 from tests.simulator.runs import RunConfig
 
-SEEDS = 26  # Seeds per workload. With the other runs in this file, the total is about 200.
-SEEDS_OF = {"crowd": 15, "sql": 1}  # fewer for the slow workloads
+SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
+SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 26) | {
+    "crowd": 15,
+    "sql": 1,
+    "sql-keys": 1,
+    "sql-schema": 1,
+}
 SEEDS_PER_TEST = 5
 
 
@@ -46,7 +51,7 @@ def test_guarantees_hold_under_faults(workload, first, record_totals):
 
 def test_guarantees_hold_without_leases(record_totals):
     with measure_coverage(PROBES) as reached:
-        for seed, workload in enumerate(sorted(WORKLOADS)):
+        for seed, workload in enumerate(WORKLOADS):
             run(RunConfig(seed, workload, leases=False), record_totals)
     assert reached["raft: leader fails check quorum"]
     assert not reached["raft: group quiesces (Z1)"]

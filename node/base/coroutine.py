@@ -6,6 +6,7 @@ A coroutine yields an instruction and is resumed with its result:
     yield Sleep(seconds)
     results = yield from Gather((coroutine, Send(...), ...))             # all results, in order
     yield Spawn(coroutine)                                               # starts it and continues at once
+    was_set = yield from Wait(signal, timeout)                           # until another coroutine calls signal.set()
 
 It calls other coroutines with `yield from`. To cancel a coroutine, close it between two steps. Later replies to it are
 dropped, but requests that it has already sent may still be executed.
@@ -93,6 +94,56 @@ class Spawn:
     coroutine: Coro[Any]
 
 
+class Signal:
+    """A flag on which coroutines wait with `Wait`. It stays set until it is cleared, like `threading.Event`.
+
+    Set it only from a coroutine or during a step, because only then does the driver notice that a waiter is due.
+    """
+
+    __slots__ = ("is_set", "waits")
+
+    def __init__(self) -> None:
+        self.is_set = False
+        self.waits: dict[Wait, None] = {}
+
+    def set(self) -> None:
+        """Set the flag and wake all waiters. They resume after the caller has yielded, never inside this call."""
+        self.is_set = True
+        if self.waits:
+            waits, self.waits = self.waits, {}
+            for wait in waits:
+                if wait.runner is not None:
+                    wait.runner.wake(wait)
+
+    def clear(self) -> None:
+        """Clear the flag. Waiters that were already woken still resume with True."""
+        self.is_set = False
+
+
+class Wait:
+    """An instruction to wait until `signal` is set. The result is True, or False after `timeout` (None: no limit).
+
+    Prefer `yield from` to `yield`: closing the coroutine then frees the wait at once, and not only when it ends.
+    """
+
+    __slots__ = ("runner", "signal", "timeout", "wait_id", "woken")
+
+    def __init__(self, signal: Signal, timeout: float | None = None) -> None:
+        self.signal, self.timeout = signal, timeout
+        self.runner: CoroutineRunner | None = None  # It is set only while the wait is in progress.
+        self.wait_id = 0
+        self.woken = False
+
+    def __iter__(self) -> Coro[bool]:
+        try:
+            was_set: bool = yield self
+            return was_set
+        finally:
+            runner = self.runner
+            if runner is not None:
+                runner.wake(self)  # The closed coroutine ends when it is resumed, which also ends a Gather around it.
+
+
 class _GatherState:
     """A Gather in progress, and the coroutine that yielded it.
 
@@ -138,6 +189,7 @@ class CoroutineRunner:
         # timeout without extensions, and the final deadline.
         self._waiting: dict[int, tuple[Any, Any, int, float, float]] = {}
         self._sleeping: dict[int, tuple[Coro[Any], DoneCallback]] = {}
+        self._signal_waits: dict[int, Wait] = {}  # The sleepers that wait for a signal.
         self._timers: list[tuple[float, int]] = []
         self._sweep_threshold = TIMER_SWEEP_MIN
         self._busy_until: dict[int, float] = {}  # The estimated end of each node's large transfers.
@@ -176,7 +228,7 @@ class CoroutineRunner:
             _, wait_id = heapq.heappop(timers)
             sleeper = self._sleeping.pop(wait_id, None)
             if sleeper is not None:
-                self._resume(sleeper[0], sleeper[1], None)
+                self._resume(sleeper[0], sleeper[1], self._end_wait(wait_id) if self._signal_waits else None)
             elif wait_id in self._waiting:
                 _, _, node, seconds, deadline = self._waiting[wait_id]
                 due = min(
@@ -188,6 +240,36 @@ class CoroutineRunner:
                     self.on_no_reply(wait_id)
                     self.on_reply(wait_id, None)
         self._update_wake_at()
+
+    def wake(self, wait: Wait) -> None:
+        """Make the coroutine of a `Wait` due at once, with the result True."""
+        if wait.woken:
+            return
+        wait.woken = True
+        wait.signal.waits.pop(wait, None)
+        sleeper = self._sleeping.pop(wait.wait_id)
+        del self._signal_waits[wait.wait_id]
+        wait.wait_id = self._start_timer(0.0)
+        self._sleeping[wait.wait_id], self._signal_waits[wait.wait_id] = sleeper, wait
+
+    def _start_wait(self, coroutine: Coro[Any], done: DoneCallback, wait: Wait) -> Any:
+        """Execute a Wait. Returns True if its signal is already set, and otherwise `_SUSPENDED`."""
+        if wait.signal.is_set:
+            return True
+        wait.runner, wait.woken = self, False
+        wait.wait_id = self._start_timer(inf if wait.timeout is None else max(0.0, wait.timeout))
+        self._sleeping[wait.wait_id], self._signal_waits[wait.wait_id] = (coroutine, done), wait
+        wait.signal.waits[wait] = None
+        return _SUSPENDED
+
+    def _end_wait(self, wait_id: int) -> bool | None:
+        """Return the result for a sleeper whose timer has expired: None for a Sleep, and a bool for a Wait."""
+        wait = self._signal_waits.pop(wait_id, None)
+        if wait is None:
+            return None
+        wait.runner = None
+        wait.signal.waits.pop(wait, None)
+        return wait.woken
 
     def record_transfer(self, node: int, size: int) -> None:
         """Extend a node's timeouts for `size` bytes that were sent to it or received from it."""
@@ -272,13 +354,15 @@ class CoroutineRunner:
         done(value, error)
 
     def _dispatch(self, coroutine: Coro[Any], done: DoneCallback, instruction: Any) -> Any:
-        """Execute a Gather or Spawn. Returns `_SUSPENDED`, None, or a finished `_GatherState` with results or error."""
+        """Execute a Gather, Spawn or Wait. Returns `_SUSPENDED`, the result, or a finished `_GatherState`."""
         match instruction:
             case Gather():
                 return self._start_gather(_GatherState(coroutine, done, len(instruction.parts)), instruction.parts)
             case Spawn():
                 self.start(instruction.coroutine)
                 return None
+            case Wait():
+                return self._start_wait(coroutine, done, instruction)
         failed = _GatherState(coroutine, done, 0)
         failed.error = AssertionError(f"coroutine yielded {instruction!r}, which is not an instruction")
         return failed

@@ -94,6 +94,7 @@ RETAINED_WHEN_IDLE = {
     "CatalogLeaderState.replaced": "the latest replacements",
     "ReplicaManager._lagging": "groups, until their next Ready",
     "CoroutineRunner._sleeping": "background tasks that run on every node",
+    "CoroutineRunner._signal_waits": "those of the tasks that wait for a signal",
     "CoroutineRunner._timers": "the timers of those tasks",
     "CoroutineRunner._busy_until": "a time for each node",
     "ReplicaTimers._timeouts": "timeouts of woken tokens, for a few seconds; the placement driver is never idle",

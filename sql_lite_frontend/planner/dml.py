@@ -16,7 +16,9 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope, assignment_cast, to_client_type
 from argosy.sql.planner.check_constraints import plan_checks
-from argosy.sql.planner.select import expand_stars, output_names, plan_query, table_scan
+from argosy.sql.planner.query.from_clause import table_scan
+from argosy.sql.planner.query.outputs import expand_stars, output_names
+from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext, QueryPlan
 from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.row_decoder import compile_decoder

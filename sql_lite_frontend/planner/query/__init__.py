@@ -1,0 +1,7 @@
+"""The parts of a query, which sql_lite_frontend/planner/select.py puts together.
+
+from_clause.py      tables, subqueries and joins
+aggregates.py       aggregate calls
+outputs.py          output columns, DISTINCT, ORDER BY and LIMIT
+set_operations.py   VALUES, UNION, INTERSECT and EXCEPT
+"""

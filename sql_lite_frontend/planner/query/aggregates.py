@@ -1,0 +1,71 @@
+"""Binding of aggregate calls."""
+
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.functions.aggregate import AGGREGATES, STRING_AGGREGATES, aggregate_type
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import (
+    cast,
+)
+from argosy.sql.planner.subquery import ClauseBinder, OuterScope
+
+
+class AggregateBinder:
+    """A collector of the aggregate calls of one SELECT. `aggregates` maps each call to the field of its result."""
+
+    def __init__(self, row_binder: ClauseBinder, outer_scope: OuterScope | None) -> None:
+        self._row_binder = row_binder
+        self._outer_scope = outer_scope
+        self.aggregates: dict[plan.Aggregate, Field] = {}
+
+    def bind(self, node: Any) -> Expression | None:
+        """Register an aggregate call and return its result field. Returns None for any other node."""
+        if not isinstance(node, ast.Call) or node.name not in AGGREGATES:
+            return None
+        if len(node.arguments) != 1 + (node.name in STRING_AGGREGATES and len(node.arguments) > 1):
+            if node.name in ("min", "max") and node.arguments:
+                return None  # With several arguments, these mean LEAST and GREATEST.
+            raise SqlError("42883", f"wrong number of arguments for aggregate function {node.name}", node.location)
+        inner, *rest = node.arguments
+        separator = _aggregate_separator(node, rest)
+        if isinstance(inner, ast.Star):
+            if node.name != "count" or node.distinct or inner.table:
+                raise SqlError(
+                    "42601", f"* is only allowed in count(*), not in this call of {node.name}", inner.location
+                )
+            return self.aggregates.setdefault(plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False))
+        argument = self._row_binder.bind(inner)
+        if (
+            self._outer_scope
+            and not nodes.referenced_fields(argument)
+            and any(map(self._outer_scope.is_outer_ref, nodes.walk(argument)))
+        ):
+            raise SqlError("0A000", "an aggregate over columns of an outer query is not supported", node.location)
+        kind = aggregate_type(node.name, argument.type)
+        if kind is None:
+            raise SqlError(
+                "42883",
+                f"function {node.name}({argument.type}) does not exist",
+                node.location,
+                "cast the argument to a type that the function accepts",
+            )
+        if separator is not None:
+            argument = cast(argument, Type.TEXT, node.location)
+        aggregate = plan.Aggregate(node.name, argument, node.distinct, separator)
+        return self.aggregates.setdefault(aggregate, Field(node.name, kind, node.name != "count"))
+
+
+def _aggregate_separator(node: ast.Call, rest: list[Any]) -> str | None:
+    """Return the separator of a string aggregate, or None for any other aggregate."""
+    if node.name not in STRING_AGGREGATES:
+        return None
+    if not rest:
+        return ","
+    if not isinstance(rest[0], ast.Constant) or rest[0].type is not Type.TEXT:
+        raise SqlError("0A000", f"the separator of {node.name} must be a string literal", node.location)
+    return str(rest[0].value)

@@ -1,0 +1,148 @@
+"""The clauses that all kinds of query share: the output columns, DISTINCT, ORDER BY, LIMIT and OFFSET."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.types import Type
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.functions.scalar import INTERNAL_FUNCTIONS
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import (
+    Scope,
+    assignment_cast,
+    replace_with_fields,
+    to_client_type,
+)
+from argosy.sql.planner.subquery import ClauseBinder, QueryPlan
+
+
+def output_field(expression: Expression, name: str) -> Field:
+    """Return a new field that holds the values of `expression`."""
+    return Field(name, expression.type, expression.nullable, literal=nodes.is_literal(expression))
+
+
+def resolve_ordinal(node: Any, count: int) -> int | None:
+    """Return the 0-based position for a column number in GROUP BY or ORDER BY, or None for any other expression.
+
+    Raises 42703 if the number is out of range.
+    """
+    if not isinstance(node, ast.Constant) or node.type is not Type.INTEGER:
+        return None
+    if not 1 <= node.value <= count:
+        raise SqlError("42703", f"column number {node.value} is not in the select list", node.location)
+    return int(node.value) - 1
+
+
+def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.SelectItem]:
+    """Return the select list with each `*` expanded. Raises 42P01 or 54000."""
+    expanded: list[ast.SelectItem] = []
+    for each in outputs:
+        if not isinstance(each.expression, ast.Star):
+            expanded.append(each)
+            continue
+        star = each.expression
+        fields = [
+            field for field in scope.fields if (field.table == star.table if star.table else field not in scope.hidden)
+        ]
+        if not fields:
+            raise SqlError(
+                "42P01", f"{star.table + '.' if star.table else ''}* does not match any table in FROM", star.location
+            )
+        expanded += [ast.SelectItem(ast.ResolvedColumn(field, star.location), field.name) for field in fields]
+    if len(expanded) > COLUMNS_MAX:
+        raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns")
+    return expanded
+
+
+def output_names(outputs: Sequence[ast.SelectItem]) -> tuple[str, ...]:
+    """Return the names of the result columns."""
+    return tuple(_output_name(each, position) for position, each in enumerate(outputs))
+
+
+def _output_name(output: ast.SelectItem, position: int) -> str:
+    if output.alias:
+        return output.alias
+    match output.expression:
+        case ast.Column(_, name):
+            return name
+        case ast.Call(name) if name[0].isalpha() and name not in ("and", "or", "not", "in", "neg", *INTERNAL_FUNCTIONS):
+            return name
+    return f"column{position + 1}"
+
+
+def finish_query(
+    source: Any,
+    outputs: Sequence[Expression],
+    names: Sequence[str],
+    order: Sequence[Expression],
+    query: Any,
+    clause: ClauseBinder,
+) -> QueryPlan:
+    """Add the output projection, DISTINCT, ORDER BY, LIMIT and OFFSET. `order` holds the bound sort expressions."""
+    positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
+    extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
+    fields = [output_field(each, name) for each, name in zip(outputs, names, strict=True)]
+    distinct = isinstance(query, ast.Select) and query.distinct
+    if distinct and extra:  # The extra sort keys are computed from the deduplicated rows.
+        source = plan.Distinct(plan.Project(source, tuple(outputs), tuple(fields)))
+        mapping = dict(zip(outputs, fields, strict=True))
+        locations = [
+            each.expression.location for each, position in zip(query.order_by, positions, strict=True) if position < 0
+        ]
+        extra = [_rebind_to_outputs(each, mapping, i) for each, i in zip(extra, locations, strict=True)]
+        outputs, fields, distinct = fields, [output_field(each, each.name) for each in fields], False
+    hidden = [output_field(each, "order") for each in extra]
+    node: Any = plan.Project(source, (*outputs, *extra), (*fields, *hidden))
+    if distinct:
+        node = plan.Distinct(node)
+    hidden_fields = iter(hidden)
+    keys = tuple(
+        plan.SortKey(fields[position] if position >= 0 else next(hidden_fields), each.descending, each.nulls_first)
+        for position, each in zip(positions, query.order_by, strict=True)
+    )
+    if keys:
+        node = plan.Sort(node, keys)
+    limit, offset = _bind_row_count(query.limit, "LIMIT", clause), _bind_row_count(query.offset, "OFFSET", clause)
+    if limit is not None or offset is not None:
+        node = plan.Limit(node, limit, offset)
+    if hidden:
+        node = plan.Project(node, tuple(fields), tuple(output_field(each, each.name) for each in fields))
+    return QueryPlan(node, tuple(names))
+
+
+def with_client_types(query: QueryPlan) -> QueryPlan:
+    """Return the outermost query of a statement with its columns in the types that the client receives."""
+    root = query.root
+    if all(each.type is not Type.EXACT_REAL for each in root.fields):
+        return query
+    source, cells = (root.source, root.expressions) if isinstance(root, plan.Project) else (root, root.fields)
+    cells = tuple(map(to_client_type, cells))
+    fields = tuple(output_field(cell, field.name) for cell, field in zip(cells, root.fields, strict=True))
+    return QueryPlan(plan.Project(source, cells, fields), query.columns)
+
+
+def _rebind_to_outputs(expression: Expression, mapping: dict[Expression, Field], location: int) -> Expression:
+    """Rewrite an ORDER BY expression of SELECT DISTINCT over the output columns. Raises 42601 if it needs others."""
+    rebound = replace_with_fields(expression, mapping)
+    if any(each not in mapping.values() for each in nodes.referenced_fields(rebound)):
+        raise SqlError(
+            "42601",
+            "ORDER BY of a SELECT DISTINCT can only use columns of the select list",
+            location,
+            "add the expression to the select list",
+        )
+    return rebound
+
+
+def _bind_row_count(node: Any, clause_name: str, clause: ClauseBinder) -> Expression | None:
+    if node is None:
+        return None
+    row_count = assignment_cast(clause.bind(node), Type.INTEGER, clause_name, node.location)
+    clause.reject_correlated(clause_name, node.location)
+    if nodes.referenced_fields(row_count):
+        raise SqlError("42601", f"{clause_name} cannot refer to columns", node.location)
+    return row_count

@@ -1,0 +1,154 @@
+"""Planning of VALUES, UNION, INTERSECT and EXCEPT, which match columns by position and cast each to one type."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Expression, Field, is_literal
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import (
+    Scope,
+    cast,
+    coerce_number,
+    unify_types,
+)
+from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
+from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan
+
+
+def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope | None) -> QueryPlan:
+    """Plan a VALUES query."""
+    clause = ClauseBinder(context, Scope(None if outer_scope is None else outer_scope.resolve))
+    rows = [tuple(clause.bind(each) for each in row) for row in query.rows]
+    clause.reject_correlated("VALUES", query.location)
+    width = len(rows[0])
+    if width > COLUMNS_MAX:
+        raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", query.location)
+    for cells in query.rows:
+        if len(cells) != width:
+            raise SqlError(
+                "42601", f"VALUES rows must have the same length: expected {width}, got {len(cells)}", cells[0].location
+            )
+    columns = [
+        unify_types(
+            [row[position] for row in rows], query.rows[0][position].location, f"column {position + 1} of VALUES"
+        )[0]
+        for position in range(width)
+    ]
+    names = tuple(f"column{position + 1}" for position in range(width))
+    fields = tuple(_values_field(column, name) for column, name in zip(columns, names, strict=True))
+    node = plan.Values(fields, tuple(zip(*columns, strict=True)))
+    return _apply_order_and_limit(context, node, names, query)
+
+
+def _values_field(column: Sequence[Expression], name: str) -> Field:
+    kind = next((each.type for each in column if each.type is not Type.NULL), Type.NULL)
+    return Field(name, kind, any(each.nullable for each in column), literal=all(map(is_literal, column)))
+
+
+def plan_set_operation(
+    context: PlanContext, query: ast.SetOperation, plan_operand: Callable[[Any], QueryPlan]
+) -> QueryPlan:
+    """Plan a UNION, INTERSECT or EXCEPT, using `plan_operand` for each operand."""
+    parts = [plan_operand(each) for each in query.operands]
+    names = parts[0].columns
+    for part in parts[1:]:
+        if len(part.columns) != len(names):
+            raise SqlError(
+                "42601",
+                f"{query.operator.upper()} operands have different numbers of columns: {len(names)} and "
+                f"{len(part.columns)}",
+                query.location,
+            )
+    operands = _unify_operands([part.root for part in parts], query)
+    if query.operator != "union":
+        node = _left_deep_tree(operands, query)
+    else:
+        node = _balanced_union(operands) if query.all else plan.Distinct(_balanced_union(operands))
+    return _apply_order_and_limit(context, node, names, query)
+
+
+def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
+    """Convert an operand's number literals to NUMERIC in the columns where another operand has a NUMERIC."""
+    if not isinstance(root, plan.Project):
+        return root
+    columns = list(zip(root.expressions, root.fields, numerics, strict=True))
+    cells = tuple(cell if numeric is None else coerce_number(cell, numeric) for cell, _, numeric in columns)
+    fields = tuple(replace(field, type=cell.type) for cell, field in zip(cells, root.fields, strict=True))
+    return root if cells == root.expressions else plan.Project(root.source, cells, fields)
+
+
+def _unify_operands(roots: list[Any], query: ast.SetOperation) -> list[Any]:
+    """Cast the operands so that each column has the same type in all of them."""
+    columns = zip(*(root.fields for root in roots), strict=True)
+    numerics = [next((each for each in column if each.type is Type.NUMERIC), None) for column in columns]
+    roots = [_coerce_literals(root, numerics) for root in roots]
+    context_suffix = f"of {query.operator.upper()}"
+    column_types = [
+        unify_types(
+            [root.fields[position] for root in roots], query.location, f"column {position + 1} {context_suffix}"
+        )[1]
+        for position in range(len(roots[0].fields))
+    ]
+    operands = []
+    for root in roots:
+        cells = [
+            field if Type.NULL in (field.type, column_type) else cast(field, column_type, query.location)
+            for field, column_type in zip(root.fields, column_types, strict=True)
+        ]
+        if any(cell is not field for cell, field in zip(cells, root.fields, strict=True)):
+            root = plan.Project(root, tuple(cells), tuple(output_field(cell, "") for cell in cells))
+        operands.append(root)
+    return operands
+
+
+def _set_operation_node(operator: str, all_rows: bool, left: Any, right: Any) -> plan.SetOperation:
+    fields = tuple(
+        replace(
+            left_field,
+            type=right_field.type if left_field.type is Type.NULL else left_field.type,
+            nullable=left_field.nullable or (operator == "union" and right_field.nullable),
+            table="",
+            position=-1,
+            literal=left_field.literal and right_field.literal,
+        )
+        for left_field, right_field in zip(left.fields, right.fields, strict=True)
+    )
+    return plan.SetOperation(operator, all_rows, left, right, fields)
+
+
+def _balanced_union(operands: Sequence[Any]) -> Any:
+    """Combine the operands with UNION ALL in a balanced tree, which keeps the plan shallow."""
+    if len(operands) == 1:
+        return operands[0]
+    half = len(operands) // 2
+    return _set_operation_node("union", True, _balanced_union(operands[:half]), _balanced_union(operands[half:]))
+
+
+def _left_deep_tree(operands: Sequence[Any], query: ast.SetOperation) -> Any:
+    node = operands[0]
+    for side in operands[1:]:
+        node = _set_operation_node(query.operator, query.all, node, side)
+    return node
+
+
+def _apply_order_and_limit(
+    context: PlanContext, node: Any, names: tuple[str, ...], query: ast.Values | ast.SetOperation
+) -> QueryPlan:
+    """Add ORDER BY and LIMIT to VALUES or a set operation. ORDER BY uses output column names or numbers."""
+    scope = Scope()
+    scope.fields = [replace(each, name=name, table="") for each, name in zip(node.fields, names, strict=True)]
+    clause = ClauseBinder(context, scope)
+    order: list[Expression] = []
+    for each in query.order_by:
+        position = resolve_ordinal(each.expression, len(names))
+        order.append(scope.fields[position] if position is not None else clause.bind(each.expression))
+    clause.reject_correlated(
+        f"ORDER BY of {query.operator.upper() if isinstance(query, ast.SetOperation) else 'VALUES'}", query.location
+    )
+    projection = plan.Project(node, tuple(node.fields), tuple(scope.fields))
+    return finish_query(projection, scope.fields, names, order, query, clause)

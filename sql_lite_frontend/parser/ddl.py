@@ -59,12 +59,17 @@ def parse_create(expressions: ExpressionParser, parsed: Any) -> ast.CreateTable 
 def parse_drop(parsed: Any) -> ast.DropTable | ast.DropIndex:
     """Convert DROP TABLE or DROP INDEX. Raises SqlError."""
     kind, exists = parsed.args.get("kind"), bool(parsed.args.get("exists"))
-    check_args(parsed, f"DROP {kind}", "this", "kind", "exists")
+    check_args(parsed, f"DROP {kind}", "tables", "kind", "exists")
+    target, *others = parsed.args.get("tables") or [None]
+    if target is None:
+        raise SqlError("42601", f"DROP {kind} requires a name")
+    if others:
+        raise unsupported(others[0], f"DROP {kind} with several names")
     if kind == "TABLE":
-        return ast.DropTable(parse_table_name(parsed.this), exists)
+        return ast.DropTable(parse_table_name(target), exists)
     if kind != "INDEX":
         raise unsupported(parsed, f"DROP {kind}")
-    return ast.DropIndex(parse_table_name(parsed.this).name, exists, location_of(parsed))
+    return ast.DropIndex(parse_table_name(target).name, exists, location_of(parsed))
 
 
 def _parse_create_index(parsed: Any) -> ast.CreateIndex:
@@ -77,7 +82,7 @@ def _parse_create_index(parsed: Any) -> ast.CreateIndex:
     if params is None or not params.args.get("columns"):
         raise SqlError("42601", "CREATE INDEX requires a column list", location_of(parsed))
     check_args(params, "CREATE INDEX", "columns")
-    columns = tuple(_key_column(each, "an index") for each in params.args["columns"])
+    columns = tuple(key_column(each, "an index") for each in params.args["columns"])
     definition = ast.IndexDef(
         parse_identifier(index.this), columns, bool(parsed.args.get("unique")), location_of(index.this)
     )
@@ -128,10 +133,10 @@ class _CreateTableParser:
             case exp.PrimaryKey():
                 check_args(parsed, "a PRIMARY KEY", "this", "expressions", "include")
                 check_args(parsed.args["include"], "a PRIMARY KEY")
-                self._set_primary_key(tuple(_key_column(each, "a PRIMARY KEY") for each in parsed.expressions))
+                self._set_primary_key(tuple(key_column(each, "a PRIMARY KEY") for each in parsed.expressions))
             case exp.UniqueColumnConstraint() if isinstance(parsed.this, exp.Schema):
                 check_args(parsed, "UNIQUE", "this")
-                self._add_unique(name, tuple(_key_column(each, "UNIQUE") for each in parsed.this.expressions))
+                self._add_unique(name, tuple(key_column(each, "UNIQUE") for each in parsed.this.expressions))
             case exp.CheckColumnConstraint():
                 self._add_check(name, parsed)
             case _:
@@ -200,7 +205,8 @@ class _CreateTableParser:
         self._checks.append(ast.CheckDef("", condition, f'(length("{quoted}") <= {max_length})', location))
 
 
-def _key_column(parsed: Any, context: str) -> ast.Column:
+def key_column(parsed: Any, context: str) -> ast.Column:
+    """Convert one column of a key. `context` names the clause in errors."""
     inner = parsed.this if isinstance(parsed, exp.Ordered) else parsed
     if isinstance(parsed, exp.Ordered) and parsed.args.get("desc"):
         raise unsupported(parsed, f"DESC in {context}")

@@ -298,16 +298,17 @@ class ExpressionParser:
         high = ast.Call("<=", (operand, self.parse(parsed.args["high"])), location_of(parsed))
         return ast.Call("and", (low, high), location_of(parsed))
 
-    def _like(self, parsed: Any) -> ast.Call:
-        check_args(parsed, "LIKE", "this", "expression")
+    def _like(self, parsed: Any, *escape: Any) -> ast.Call:
+        check_args(parsed, "LIKE", "this", "expression", "negate")
         name = "ilike" if isinstance(parsed, exp.ILike) else "like"
-        return ast.Call(name, (self.parse(parsed.this), self.parse(parsed.expression)), location_of(parsed))
+        arguments = tuple(self.parse(each) for each in (parsed.this, parsed.expression, *escape))
+        call = ast.Call(name, arguments, location_of(parsed))
+        return ast.Call("not", (call,), call.location) if parsed.args.get("negate") else call
 
     def _escape(self, parsed: Any) -> ast.Call:
         if not isinstance(parsed.this, exp.Like | exp.ILike):
             raise unsupported(parsed, "ESCAPE without LIKE")
-        call = self._like(parsed.this)
-        return replace(call, arguments=(*call.arguments, self.parse(parsed.expression)))
+        return self._like(parsed.this, parsed.expression)
 
     def _case(self, parsed: Any) -> ast.Call:
         check_args(parsed, "CASE", "this", "ifs", "default")

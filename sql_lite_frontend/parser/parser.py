@@ -5,9 +5,9 @@ arguments that it understands, and any other argument is rejected with 0A000, by
 
 sqlglot silently accepts or drops some invalid or unsupported syntax, such as a second WHERE or SET, empty list items,
 an empty ON or LIMIT, joins in UPDATE or DELETE, `1_000` and `0x10`. The parser must reject all of it. The dialect also
-corrects sqlglot's precedence of `%`, IS, ISNULL, NOTNULL and IS DISTINCT FROM.
+corrects sqlglot's precedence of `%`.
 
-sqlglot 28 or later is required. With version 27, every FROM clause is rejected.
+The dialect overrides private methods of sqlglot's parser, so run tests/sql before widening the version range.
 """
 
 import re
@@ -18,7 +18,7 @@ from typing import Any
 from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
 from argosy.sql.parser import ast
-from argosy.sql.parser.ddl import parse_create, parse_drop
+from argosy.sql.parser.ddl import key_column, parse_create, parse_drop
 from argosy.sql.parser.expression import (
     ExpressionParser,
     check_args,
@@ -53,22 +53,23 @@ def _parse_substring(sql_parser: Any) -> Any:
     name = sql_parser._tokens[sql_parser._index - 2]
     arguments = sql_parser._parse_function_args()
     for word in (TokenType.FROM, TokenType.FOR):
-        if not sql_parser._match(word):
-            break
-        arguments.append(sql_parser._parse_bitwise() or sql_parser.raise_error("expected an expression"))
+        if sql_parser._match(word):
+            if word is TokenType.FOR and len(arguments) == 1:
+                arguments.append(exp.Literal.number(1))
+            arguments.append(sql_parser._parse_bitwise() or sql_parser.raise_error("expected an expression"))
     return exp.Anonymous(this="substring", expressions=arguments).update_positions(name)
 
 
 class Argosy(Dialect):
     """Argosy's sqlglot dialect. Functions are parsed as plain calls by name, and the binder resolves them."""
 
+    INTERSECT_BINDS_TIGHTER_THAN_UNION_AND_EXCEPT = False
+
     class Tokenizer(tokens.Tokenizer):  # noqa: D106
         HEX_STRINGS: list[Any] = [("x'", "'"), ("X'", "'")]  # noqa: RUF012
         # sqlglot would treat everything after a command keyword as one string.
         COMMANDS: set[TokenType] = set()  # noqa: RUF012
-        KEYWORDS: dict[str, TokenType] = {  # noqa: RUF012
-            **tokens.Tokenizer.KEYWORDS, "ISNULL": TokenType.IS, "NOTNULL": TokenType.IS, "INT8": TokenType.BIGINT,
-        }  # fmt: skip
+        KEYWORDS: dict[str, TokenType] = {**tokens.Tokenizer.KEYWORDS, "INT8": TokenType.BIGINT}  # noqa: RUF012
 
     class Parser(parser.Parser):  # noqa: D106
         FUNCTIONS: dict[str, Any] = {}  # noqa: RUF012
@@ -82,76 +83,21 @@ class Argosy(Dialect):
             token: node_type for token, node_type in parser.Parser.TERM.items() if token is not TokenType.MOD
         }
         FACTOR: dict[TokenType, Any] = {**parser.Parser.FACTOR, TokenType.MOD: exp.Mod}  # noqa: RUF012
-        RANGE_PARSERS: dict[TokenType, Any] = {  # noqa: RUF012
-            token: handler for token, handler in parser.Parser.RANGE_PARSERS.items() if token is not TokenType.IS
-        }
         # ISNULL(x) must parse as a call, so that it is reported as an unknown function.
-        FUNC_TOKENS: set[TokenType] = {*parser.Parser.FUNC_TOKENS, TokenType.IS}  # noqa: RUF012
-        TABLE_ALIAS_TOKENS: set[TokenType] = parser.Parser.TABLE_ALIAS_TOKENS - {TokenType.LIMIT}
+        FUNC_TOKENS: set[TokenType] = {*parser.Parser.FUNC_TOKENS, TokenType.ISNULL}  # noqa: RUF012
+        ID_VAR_TOKENS: set[TokenType] = {*parser.Parser.ID_VAR_TOKENS, TokenType.NOTNULL}  # noqa: RUF012
+        TABLE_ALIAS_TOKENS: set[TokenType] = {*parser.Parser.TABLE_ALIAS_TOKENS, TokenType.NOTNULL} - {TokenType.LIMIT}
         # sqlglot would read `range < 5` as the start of a parameterized type.
         NESTED_TYPE_TOKENS: set[TokenType] = set()  # noqa: RUF012
+        IS_PREDICATE_PRECEDENCE = parser.IsPredicatePrecedence.EQUALITY  # `a = b IS NULL` is `(a = b) IS NULL`.
         _backtracks = 0
 
-        def _match_texts(self: Any, texts: Any, advance: bool = True) -> Any:
-            """Match one of these keywords. sqlglot would also match a quoted name, such as `"concurrently"`."""
-            if self._curr is None or self._curr.token_type is TokenType.IDENTIFIER:
-                return None
-            return _BASE_PARSER._match_texts(self, texts, advance)
-
-        def _match_text_seq(self: Any, *texts: str, advance: bool = True) -> Any:
-            """Match a sequence of keywords. sqlglot would also match a quoted name, as in `CREATE TABLE "if"`."""
-            for token in self._tokens[self._index : self._index + len(texts)]:
-                if token.token_type is TokenType.IDENTIFIER:
-                    return None
-            return _BASE_PARSER._match_text_seq(self, *texts, advance=advance)
-
-        def _parse_unique_key(self: Any) -> Any:
-            """Parse the name after UNIQUE. sqlglot would take the keyword in `UNIQUE DEFAULT 1` for one."""
-            if self._match_texts(self.CONSTRAINT_PARSERS, advance=False):
-                return None
-            return _BASE_PARSER._parse_unique_key(self)
-
-        def _parse_equality(self: Any) -> Any:
-            """Parse comparisons, IS, ISNULL and NOTNULL from left to right: `a = b IS NULL` is `(a = b) IS NULL`."""
-            this = parser.Parser._parse_equality(self)
-            while self._match(TokenType.IS) or self._match_pair(TokenType.NOT, TokenType.NULL):
-                word = self._prev.text.upper()
-                if word == "IS":
-                    this = self._parse_distinct(this) or parser.Parser._parse_is(self, this)
-                    this = this or self.raise_error("incomplete IS condition")
-                else:
-                    this = self.expression(exp.Is, this=this, expression=exp.Null())
-                    this = self.expression(exp.Not, this=this) if word != "ISNULL" else this
-                while self._match_set(_COMPARISONS):
-                    operator = self._prev.token_type
-                    parse_operand = self._parse_comparison if operator in parser.Parser.EQUALITY else self._parse_range
-                    this = self.expression(_COMPARISONS[operator], this=this, expression=parse_operand())
-            return this
-
-        def _parse_distinct(self: Any, this: Any) -> Any:
-            """Parse IS [NOT] DISTINCT FROM, or return None. In `a IS DISTINCT FROM b < c`, the operand is `b < c`."""
-            for words, kind in _DISTINCT.items():
-                if self._match_text_seq(*words):
-                    return self.expression(kind, this=this, expression=self._parse_comparison())
-            return None
-
-        def _parse_range(self: Any, this: Any = None) -> Any:
-            """Parse IN, LIKE or BETWEEN, and leave any other NOT to the caller.
-
-            sqlglot would consume it here, which makes NOT NULL bind more tightly than a comparison.
-            """
-            this = this or self._parse_bitwise()
-            following = self._next and self._next.token_type
-            if self._curr and self._curr.token_type is TokenType.NOT and following not in parser.Parser.RANGE_PARSERS:
-                return this
-            return parser.Parser._parse_range(self, this)
-
-        def _parse_interval(self: Any, match_interval: bool = True) -> Any:
+        def _parse_interval(self: Any, *arguments: Any, **options: Any) -> Any:
             """Parse an interval. Unless a string, a number or a unit follows, `interval` is a column name."""
             index, following = self._index, self._next and self._next.token_type
             if following in self.FACTOR or following is TokenType.NOT:
                 return None
-            interval = parser.Parser._parse_interval(self, match_interval)
+            interval = parser.Parser._parse_interval(self, *arguments, **options)
             if isinstance(interval, exp.Interval) and following not in (TokenType.STRING, TokenType.NUMBER):
                 unit = interval.args.get("unit")
                 if not unit or unit.name.upper() not in _dialect.VALID_INTERVAL_UNITS:
@@ -169,8 +115,7 @@ class Argosy(Dialect):
 
         def _parse_update(self: Any) -> Any:
             """Parse UPDATE with each clause once and in order. sqlglot would keep only the last of two WHEREs."""
-            return self.expression(
-                exp.Update,
+            update = exp.Update(
                 this=self._parse_table(joins=True, alias_tokens=self.UPDATE_ALIAS_TOKENS),
                 expressions=self._parse_csv(self._parse_equality) if self._match(TokenType.SET) else [],
                 from_=self._parse_from(joins=True),
@@ -179,13 +124,17 @@ class Argosy(Dialect):
                 limit=self._parse_limit(),
                 returning=self._parse_returning(),
             )
+            return self.expression(update)
 
         def _parse_is(self: Any, this: Any) -> Any:
-            """Leave IS to `_parse_equality`, because sqlglot would bind it more tightly than a comparison."""
-            self._retreat(self._index - 1)
-            if self._prev.token_type is TokenType.NOT:
-                self.raise_error("NOT must follow IS, not precede it")
-            return this
+            """Parse what follows IS. sqlglot would also accept `a NOT IS NULL`."""
+            if self._tokens[self._index - 2].token_type is TokenType.NOT:
+                self.raise_error("NOT must follow IS, not precede it", self._prev)
+            return parser.Parser._parse_is(self, this) or self.raise_error("incomplete IS condition")
+
+        def _values_to_select(self: Any, values: Any) -> Any:
+            """Keep VALUES as it is. sqlglot would wrap it in a SELECT."""
+            return values
 
         def _parse_as_command(self, start: Token) -> Any:
             """Raise a syntax error where sqlglot would log a warning and accept the statement as opaque text."""
@@ -202,9 +151,6 @@ class Argosy(Dialect):
 
 
 _dialect = Argosy()
-_BASE_PARSER: Any = parser.Parser  # Some of its methods have no type annotations.
-_COMPARISONS = {**parser.Parser.EQUALITY, **parser.Parser.COMPARISON}
-_DISTINCT = {("DISTINCT", "FROM"): exp.NullSafeNEQ, ("NOT", "DISTINCT", "FROM"): exp.NullSafeEQ}
 _TYPE_OR_FUNCTION_TOKENS = {*parser.Parser.TYPE_TOKENS, *parser.Parser.FUNC_TOKENS} - {
     TokenType.VAR,
     TokenType.IDENTIFIER,
@@ -303,6 +249,8 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
         if rest and rest[0].text.upper() in ("ANALYZE", "VERBOSE", "EXPLAIN", "("):
             raise SqlError("0A000", f"EXPLAIN {rest[0].text.upper()} is not supported", rest[0].start)
         return ast.Explain(_parse_statement(text, rest, query_parser), analyze)
+    if words[0] == "INSERT" and words[3:5] == ("AS", "("):  # sqlglot would ignore the AS.
+        raise SqlError("42601", "expected an alias after AS", tokens[3].start)
     if words[0] == "SHOW":
         return _parse_show(tokens, words)
     if words[0] not in _STATEMENT_KEYWORDS:
@@ -419,7 +367,7 @@ def _column_list(parsed: Any) -> tuple[ast.Column, ...]:
 
 
 def _on_conflict(expressions: ExpressionParser, parsed: Any) -> ast.OnConflict:
-    target = _column_list(parsed.args.get("conflict_keys") or ())
+    target = tuple(key_column(each, "ON CONFLICT") for each in parsed.args.get("conflict_keys") or ())
     action = parsed.args.get("action")
     if action is None:
         raise SqlError("42601", "ON CONFLICT requires DO NOTHING or DO UPDATE", location_of(parsed))

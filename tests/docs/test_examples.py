@@ -61,7 +61,7 @@ def command_lines(program):
 
 def test_the_examples_are_found():
     assert "README.md" in pages_with(PYTHON_BLOCK)
-    assert any(expected for _, expected in SQL_BLOCK.findall(PAGES["docs/sql.md"]))
+    assert any(expected for _, expected in SQL_BLOCK.findall(PAGES["docs/sql/queries.md"]))
     assert list(command_lines("argosy"))
     assert list(command_lines("make"))
 

@@ -1,6 +1,9 @@
 """The interface of the SQL engine to the shell and the DB-API driver.
 
-session.py       `SqlEngine` and `Session`: statement execution, transaction control and caching
+session.py       `SqlEngine` and `Session`: the entry points for statements, and transaction control
+resources.py     the database, clocks and caches that the sessions of an engine share
+planned.py       queries, INSERT, UPDATE and DELETE, and their cached plans
+utility.py       dispatch of schema changes, EXPLAIN and SHOW
 result.py        streaming results, and translation of key-value errors to SQL errors
 executemany.py   validation and batching of parameter rows
 """

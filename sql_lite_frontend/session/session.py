@@ -1,72 +1,42 @@
-"""SQL sessions: statement execution, transaction control, and the caches of parsed and compiled statements.
+"""SQL sessions: the entry points for statements, and transaction control.
 
 Outside BEGIN, each statement is its own transaction, and a write is retried after a definite abort. Methods that need
 I/O return coroutines, which the caller runs.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
-from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.routing.router import Router
-from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
-from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.base.values import SQL_TYPES, check_parameter
-from argosy.sql.executor.builder import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
-from argosy.sql.executor.operators import ExecutionContext
-from argosy.sql.executor.scan import InMemoryScan
-from argosy.sql.executor.write import WriteExecutor
+from argosy.sql.base.values import check_parameter
+from argosy.sql.executor.builder import Executable
+from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, TransactionState
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import CachedStatement, Parameters, ParameterSpec, parameter_spec
-from argosy.sql.parser.parser import parse
-from argosy.sql.session.executemany import ParameterBatch, batch_parameters
+from argosy.sql.parser.parameters import CachedStatement, Parameters
+from argosy.sql.session.executemany import batch_parameters
+from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batches, execute_planned
+from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
-from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
-from argosy.sql.statements.index import Backfill, create_index, drop_index, run_backfill
-from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
-from argosy.sql.statements.table import ProgressCallback, create_table, drop_table, purge_dropped
-from argosy.sql.storage.catalog import Schema, SchemaCache
+from argosy.sql.session.utility import execute_utility
+from argosy.sql.statements.index import run_backfill
+from argosy.sql.statements.table import ProgressCallback, purge_dropped
+from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_KEY
-from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, ArgosyError, Unavailable
 
 T = TypeVar("T")
-TEXT = TypeInfo(Type.TEXT)
-PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete
 READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show
 PointQuery = tuple[Schema, Executable, bytes]
 
 
-class SqlEngine:
-    """The SQL engine of one database, shared by any number of sessions.
-
-    `now` is the clock for EXPLAIN ANALYZE, in seconds. It defaults to the router's clock, which does not advance during
-    a step of the event loop.
-    """
-
-    def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
-        self.now = now or router.now
-        self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
-        self.schemas = SchemaCache()
-        self.rng = router.rng
-        self._statement_cache = StatementCache()
+class SqlEngine(EngineResources):
+    """The SQL engine of one database, shared by any number of sessions."""
 
     def session(self) -> "Session":
         """Create a session with no open transaction."""
         return Session(self)
-
-    def parse(self, text: str) -> CachedStatement:
-        """Parse a statement, or return it from the cache. Raises SqlError."""
-        cached: CachedStatement | None = self._statement_cache.get(text)
-        if cached is None:
-            parsed = parse(text)
-            cached = CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters))
-            self._statement_cache.add(text, cached, text, STATEMENT_CACHE_SIZE)
-        return cached
 
 
 class Session:
@@ -82,10 +52,9 @@ class Session:
     def __init__(self, engine: SqlEngine) -> None:
         self._engine = engine
         self.transaction: KvTransaction | None = None
+        self.state: TransactionState | None = None  # It is set whenever `transaction` is.
         self.failed = False
         self.progress: ProgressCallback = _ignore_progress
-        self._needs_cleanup = False
-        self._backfill: Backfill | None = None
 
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Parse a statement and return the coroutine that executes it. Raises SqlError.
@@ -103,7 +72,7 @@ class Session:
         )
         writes = not isinstance(executed_statement, READ_ONLY_STATEMENTS)
         return translate_errors(
-            self._run_in_transaction(lambda transaction: self._execute_statement(parsed, params, transaction), writes),
+            self._run_in_transaction(lambda state: self._execute_statement(parsed, params, state), writes),
             text,
         )
 
@@ -147,7 +116,7 @@ class Session:
         except SqlError as error:
             raise error.with_text(text) from None
         return translate_errors(
-            self._run_in_transaction(lambda transaction: self._execute_batches(parsed, batches, transaction)), text
+            self._run_in_transaction(lambda state: execute_batches(parsed, batches, self._engine.schemas, state)), text
         )
 
     def end_if_read_only(self) -> bool:
@@ -155,27 +124,26 @@ class Session:
 
         A read-only transaction commits without sending a request (rule C0).
         """
-        transaction = self.transaction
-        if transaction is None or self.failed or transaction.has_writes or self._needs_cleanup:
+        state = self.state
+        if state is None or self.failed or state.transaction.has_writes or state.pending is not NO_WORK:
             return False
-        transaction.rollback()
-        self.transaction = None
+        self.rollback()
         return True
 
     def rollback(self) -> None:
         """Roll back the open transaction, if there is one. This sends no request."""
         if self.transaction is not None:
             self.transaction.rollback()
-        self.transaction, self.failed = None, False
+        self.transaction, self.state, self.failed = None, None, False
 
     def begin(self) -> None:
         """Begin a transaction, whose first read fixes its snapshot. Raises 25001 if one is already open."""
         if self.transaction is not None:
             raise SqlError("25001", "a transaction is already open", hint="run COMMIT or ROLLBACK first")
         self.transaction = self._engine.database.begin()
-        self._needs_cleanup, self._backfill = False, None
+        self.state = TransactionState(self.transaction, autocommit=False)
 
-    def _run_in_transaction(self, body: Callable[[KvTransaction], Coro[T]], writes: bool = True) -> Coro[T]:
+    def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
         """Run `body` in the open transaction, or else in a transaction of its own."""
         if self.failed:
             raise SqlError(
@@ -183,27 +151,33 @@ class Session:
                 "the current transaction was aborted and accepts no more statements",
                 hint="run ROLLBACK, then retry the transaction",
             )
-        if self.transaction is not None:
+        if self.state is not None:
             try:
-                return (yield from body(self.transaction))
+                return (yield from body(self.state))
             except (Aborted, Unavailable):
                 self.failed = True
                 raise
         if not writes:
-            return (yield from body(self._engine.database.begin()))
-        self._needs_cleanup, self._backfill = False, None  # Discard follow-up work left by a failed statement.
-        result = yield from self._engine.database.run(body)
-        yield from self._after_commit()
+            return (yield from body(TransactionState(self._engine.database.begin(), autocommit=True)))
+
+        def attempt(transaction: KvTransaction) -> Coro[tuple[T, PendingWork]]:
+            state = TransactionState(transaction, autocommit=True)
+            result = yield from body(state)
+            return result, state.pending
+
+        result, pending = yield from self._engine.database.run(attempt)
+        if pending is not NO_WORK:
+            yield from self._after_commit(pending)
         return result
 
     def _execute_transaction_stmt(self, action: str) -> Coro[Result]:
-        transaction = self.transaction
+        state = self.state
         if action == "begin":
             self.begin()
             assert self.transaction is not None, "begin() must open a transaction"
             yield from self.transaction.ensure_start_ts()
             return Result(())
-        if transaction is None:
+        if state is None:
             raise SqlError("25P01", f"cannot {action.upper()}: no transaction is open")
         if action == "rollback":
             self.rollback()
@@ -213,18 +187,18 @@ class Session:
             raise SqlError(
                 "25P02", "the transaction was aborted earlier, so COMMIT rolled it back", hint="retry the transaction"
             )
-        self.transaction = None
-        yield from transaction.commit()
-        yield from self._after_commit()
+        self.transaction = self.state = None
+        yield from state.transaction.commit()
+        yield from self._after_commit(state.pending)
         return Result(())
 
-    def _after_commit(self) -> Coro[None]:
+    def _after_commit(self, pending: PendingWork) -> Coro[None]:
         """Do the work that follows a committed schema change: purge dropped data and backfill a new index."""
-        if self._needs_cleanup:
+        if pending.needs_cleanup:
             yield from purge_dropped(self._engine.database, self.progress)
-        if self._backfill is not None:
+        if pending.backfill is not None:
             engine = self._engine
-            yield from run_backfill(self._backfill, engine.database, engine.schemas, engine.rng, self.progress)
+            yield from run_backfill(pending.backfill, engine.database, engine.schemas, engine.rng, self.progress)
 
     def _execute_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[Result]:
         """Execute a query. Outside a transaction, a point query reads the row and catalog version in one request."""
@@ -234,9 +208,7 @@ class Session:
             result = self._point_result(parsed, params, point, values)
             if result is not None:
                 return result
-        coroutine = self._run_in_transaction(
-            lambda transaction: self._execute_statement(parsed, params, transaction), writes=False
-        )
+        coroutine = self._run_in_transaction(lambda state: self._execute_statement(parsed, params, state), writes=False)
         return (yield from translate_errors(coroutine, parsed.text))
 
     def _cached_point_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> PointQuery | None:
@@ -262,158 +234,16 @@ class Session:
         return Result(compiled.prepared.columns, first_batch=rows, column_types=compiled.column_types)
 
     def _execute_statement(
-        self, parsed: CachedStatement, params: tuple[Any, ...], transaction: KvTransaction
+        self, parsed: CachedStatement, params: tuple[Any, ...], state: TransactionState
     ) -> Coro[Result]:
-        """Execute a statement in `transaction`, prefetching its likely first key together with the catalog version."""
-        cache_key = parsed.text, tuple(map(type, params))
-        last_plan: Executable | None = self._engine.schemas.latest.plans.get(cache_key)
-        prefetch_key = None if last_plan is None else last_plan.first_key(params)
-        schema = yield from self._engine.schemas.current(transaction, prefetch_key)
-        # A schema change writes key by key, and any of them may exceed the transaction's limit, so it needs a
-        # savepoint.
-        if not isinstance(parsed.statement, PLANNED_STATEMENTS):
-            return (yield from transaction.with_savepoint(self._execute_utility(parsed, params, schema, transaction)))
-        compiled: Executable | None = schema.plans.get(cache_key)
-        if compiled is None:
-            prepared = yield from _prepare_statement(
-                parsed.statement, parsed.param_spec, schema, transaction, _param_types(params)
-            )
-            compiled = schema.cache_plan(cache_key, compile_plan(prepared))
-        if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
-            value = yield from transaction.get(prefetch_key)
-            return Result(
-                compiled.prepared.columns,
-                first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
-                column_types=compiled.column_types,
-            )
-        execution = yield from compiled.start(transaction, params)
-        source = compiled.factory(execution)
-        if compiled.writer is not None:
-            write_result = yield from compiled.writer.execute(source, execution)
-            columns = compiled.prepared.columns
-            return Result(
-                columns, write_result.count, write_result.rows if columns else None, column_types=compiled.column_types
-            )
-        rows = yield from source.next()
-        remaining = None if rows is None or source.exhausted else source
-        return Result(compiled.prepared.columns, first_batch=rows, source=remaining, column_types=compiled.column_types)
-
-    def _execute_utility(
-        self, parsed: CachedStatement, params: tuple[Any, ...], schema: Schema, transaction: KvTransaction
-    ) -> Coro[Result]:
-        """Execute a schema change, EXPLAIN or SHOW."""
-        match parsed.statement:
-            case ast.CreateTable() as statement:
-                yield from create_table(statement, schema, transaction, self._engine.rng)
-            case ast.DropTable() as statement:
-                yield from drop_table(statement, schema, transaction, self._engine.rng)
-                self._needs_cleanup = True
-            case ast.CreateIndex() as statement:
-                autocommit = self.transaction is None
-                self._backfill = yield from create_index(statement, schema, transaction, self._engine.rng, autocommit)
-            case ast.DropIndex() as statement:
-                yield from drop_index(statement, schema, transaction, self._engine.rng)
-                self._needs_cleanup = True
-            case ast.Explain(statement, analyze):
-                param_types = _param_types(params or (None,) * parsed.param_spec.count)
-                prepared = yield from _prepare_statement(statement, parsed.param_spec, schema, transaction, param_types)
-                explain = self._explain_analyze if analyze else self._explain
-                lines = yield from explain(prepared, params, transaction)
-                return Result(("plan",), first_batch=[(line,) for line in lines], column_types=(TEXT,))
-            case ast.Show() as statement:
-                rows = yield from execute_show(statement, self._engine.database.router, schema, transaction)
-                columns = SHOW_COLUMNS[statement.subject]
-                return Result(tuple(columns), first_batch=rows, column_types=tuple(columns.values()))
-        return Result(())
-
-    def _explain(self, prepared: Any, params: tuple[Any, ...], _: KvTransaction) -> Coro[list[str]]:
-        """Return the lines of EXPLAIN, with the ranges that each scan reads."""
-        range_notes = yield from locate_scans(prepared, self._engine.database, params)
-        return format_plan(prepared, lambda node: range_notes.get(id(node), ""))
-
-    def _explain_analyze(self, prepared: Any, params: tuple[Any, ...], transaction: KvTransaction) -> Coro[list[str]]:
-        """Execute the statement and return the lines of EXPLAIN ANALYZE, with statistics for each operator."""
-        engine = self._engine
-        range_notes = yield from locate_scans(prepared, engine.database, params)
-        profiler, started = Profiler(engine.now), engine.now()
-        executable = compile_plan(prepared, profiler.instrument)
-        execution = yield from executable.start(transaction, params)
-        source = executable.factory(execution)
-        if executable.writer is None:
-            count = yield from count_rows(source)
-        else:
-            count = (yield from executable.writer.execute(source, execution)).count
-        elapsed = engine.now() - started
-
-        def note(node: Any) -> str:
-            return "; ".join(filter(None, (range_notes.get(id(node)), profiler.annotation(node))))
-
-        verb = "gave" if executable.writer is None else "wrote"
-        return [*format_plan(prepared, note), f"{verb} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit"]
-
-    def _execute_batches(
-        self, parsed: CachedStatement, batches: Sequence[ParameterBatch], transaction: KvTransaction
-    ) -> Coro[int]:
-        """Execute a write for all parameter rows. A plain INSERT ... VALUES is executed as one bulk insert."""
-        schema = yield from self._engine.schemas.current(transaction)
-        plans: list[tuple[Executable, WriteExecutor]] = []
-        for batch in batches:
-            cache_key = (parsed.text, batch.param_types)
-            compiled = schema.plans.get(cache_key)
-            if compiled is None:
-                prepared = yield from _prepare_statement(
-                    parsed.statement, parsed.param_spec, schema, transaction, batch.param_types
-                )
-                compiled = schema.cache_plan(cache_key, compile_bulk_plan(prepared))
-            assert compiled.writer is not None, "executemany requires a statement that writes"
-            plans.append((compiled, compiled.writer))
-        if plans and plans[0][0].bulk_rows is not None:
-            rows = (
-                each.bulk_rows(batch.param_rows)
-                for (each, _), batch in zip(plans, batches, strict=True)
-                if each.bulk_rows
-            )
-            return (yield from plans[0][1].execute(InMemoryScan(rows), ExecutionContext(transaction, ()))).count
-        return (yield from transaction.with_savepoint(_execute_each(plans, batches, transaction)))
-
-
-def _execute_each(
-    plans: list[tuple[Executable, WriteExecutor]], batches: Sequence[ParameterBatch], transaction: KvTransaction
-) -> Coro[int]:
-    """Execute a write once per parameter row, or per batch for an upsert, and return the total row count."""
-    count = 0
-    for (each, writer), batch in zip(plans, batches, strict=True):
-        if each.bulk_batches is not None:
-            for part in each.bulk_batches(batch.param_rows):
-                count += (
-                    yield from writer.execute(InMemoryScan(iter((part,))), ExecutionContext(transaction, ()))
-                ).count
-            continue
-        for params in batch.param_rows:
-            execution = yield from each.start(transaction, params)
-            count += (yield from writer.execute(each.factory(execution), execution)).count
-    return count
+        if isinstance(parsed.statement, PLANNED_STATEMENTS):
+            return execute_planned(parsed, params, self._engine.schemas, state)
+        # A schema change writes key by key, and any of them may exceed the transaction's limit.
+        return state.atomically(execute_utility(parsed, params, self._engine, state))
 
 
 def _ignore_progress(_: int, __: int | None) -> None:
     """Ignore a progress report."""
-
-
-def _param_types(params: tuple[Any, ...]) -> tuple[TypeInfo, ...]:
-    return tuple(TypeInfo(SQL_TYPES[type(each)], each is None) for each in params)
-
-
-def _prepare_statement(
-    statement: Any,
-    param_spec: ParameterSpec,
-    schema: Schema,
-    transaction: KvTransaction,
-    param_types: Sequence[TypeInfo],
-) -> Coro[Any]:
-    if not isinstance(statement, PLANNED_STATEMENTS):
-        raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
-    tables = yield from load_tables(statement, schema, transaction)
-    return prepare(statement, tables, param_types, param_spec.positions)
 
 
 assert issubclass(SqlError, ArgosyError), "code that catches ArgosyError must also catch SqlError"

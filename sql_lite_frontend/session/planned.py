@@ -1,0 +1,120 @@
+"""Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.values import SQL_TYPES
+from argosy.sql.executor.builder import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
+from argosy.sql.executor.operators import ExecutionContext
+from argosy.sql.executor.scan import InMemoryScan
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.write import WriteExecutor
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
+from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.session.executemany import ParameterBatch
+from argosy.sql.session.result import Result
+from argosy.sql.storage.catalog import Schema, SchemaCache
+from argosy.txn.client.transaction import KvTransaction
+
+PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete
+
+
+def execute_planned(
+    parsed: CachedStatement, params: tuple[Any, ...], schemas: SchemaCache, state: TransactionState
+) -> Coro[Result]:
+    """Execute a statement, prefetching its likely first key together with the catalog version."""
+    transaction = state.transaction
+    cache_key = parsed.text, tuple(map(type, params))
+    last_plan: Executable | None = schemas.latest.plans.get(cache_key)
+    prefetch_key = None if last_plan is None else last_plan.first_key(params)
+    schema = yield from schemas.current(transaction, prefetch_key)
+    compiled: Executable | None = schema.plans.get(cache_key)
+    if compiled is None:
+        prepared = yield from prepare_statement(
+            parsed.statement, parsed.param_spec, schema, transaction, parameter_types(params)
+        )
+        compiled = schema.cache_plan(cache_key, compile_plan(prepared))
+    if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
+        value = yield from transaction.get(prefetch_key)
+        return Result(
+            compiled.prepared.columns,
+            first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
+            column_types=compiled.column_types,
+        )
+    execution = yield from compiled.start(transaction, params)
+    source = compiled.factory(execution)
+    if compiled.writer is not None:
+        write_result = yield from compiled.writer.execute(source, execution)
+        columns = compiled.prepared.columns
+        return Result(
+            columns, write_result.count, write_result.rows if columns else None, column_types=compiled.column_types
+        )
+    rows = yield from source.next()
+    remaining = None if rows is None or source.exhausted else source
+    return Result(compiled.prepared.columns, first_batch=rows, source=remaining, column_types=compiled.column_types)
+
+
+def execute_batches(
+    parsed: CachedStatement, batches: Sequence[ParameterBatch], schemas: SchemaCache, state: TransactionState
+) -> Coro[int]:
+    """Execute a write for all parameter rows. A plain INSERT ... VALUES is executed as one bulk insert."""
+    transaction = state.transaction
+    schema = yield from schemas.current(transaction)
+    plans: list[tuple[Executable, WriteExecutor]] = []
+    for batch in batches:
+        cache_key = (parsed.text, batch.param_types)
+        compiled = schema.plans.get(cache_key)
+        if compiled is None:
+            prepared = yield from prepare_statement(
+                parsed.statement, parsed.param_spec, schema, transaction, batch.param_types
+            )
+            compiled = schema.cache_plan(cache_key, compile_bulk_plan(prepared))
+        assert compiled.writer is not None, "executemany requires a statement that writes"
+        plans.append((compiled, compiled.writer))
+    if plans and plans[0][0].bulk_rows is not None:
+        rows = (
+            each.bulk_rows(batch.param_rows) for (each, _), batch in zip(plans, batches, strict=True) if each.bulk_rows
+        )
+        return (yield from plans[0][1].execute(InMemoryScan(rows), ExecutionContext(transaction, ()))).count
+    return (yield from state.atomically(_execute_each(plans, batches, transaction)))
+
+
+def _execute_each(
+    plans: list[tuple[Executable, WriteExecutor]], batches: Sequence[ParameterBatch], transaction: KvTransaction
+) -> Coro[int]:
+    """Execute a write once per parameter row, or per batch for an upsert, and return the total row count."""
+    count = 0
+    for (each, writer), batch in zip(plans, batches, strict=True):
+        if each.bulk_batches is not None:
+            for part in each.bulk_batches(batch.param_rows):
+                count += (
+                    yield from writer.execute(InMemoryScan(iter((part,))), ExecutionContext(transaction, ()))
+                ).count
+            continue
+        for params in batch.param_rows:
+            execution = yield from each.start(transaction, params)
+            count += (yield from writer.execute(each.factory(execution), execution)).count
+    return count
+
+
+def parameter_types(params: tuple[Any, ...]) -> tuple[TypeInfo, ...]:
+    """Return the types for which a statement with these parameter values is planned."""
+    return tuple(TypeInfo(SQL_TYPES[type(each)], each is None) for each in params)
+
+
+def prepare_statement(
+    statement: Any,
+    param_spec: ParameterSpec,
+    schema: Schema,
+    transaction: KvTransaction,
+    param_types: Sequence[TypeInfo],
+) -> Coro[PreparedPlan]:
+    """Load the tables of a statement and plan it. Raises SqlError."""
+    if not isinstance(statement, PLANNED_STATEMENTS):
+        raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
+    tables = yield from load_tables(statement, schema, transaction)
+    return prepare(statement, tables, param_types, param_spec.positions)

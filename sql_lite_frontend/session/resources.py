@@ -1,0 +1,36 @@
+"""The parts of a SQL engine that statements use."""
+
+from collections.abc import Callable
+
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.routing.router import Router
+from argosy.sql.base.cache import StatementCache
+from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
+from argosy.sql.parser.parameters import CachedStatement, parameter_spec
+from argosy.sql.parser.parser import parse
+from argosy.sql.storage.catalog import SchemaCache
+from argosy.txn.client.database import KvDatabase
+
+
+class EngineResources:
+    """The database, clocks and caches that the sessions of one engine share.
+
+    `now` is the clock for EXPLAIN ANALYZE, in seconds. It defaults to the router's clock, which does not advance during
+    a step of the event loop.
+    """
+
+    def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
+        self.now = now or router.now
+        self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
+        self.schemas = SchemaCache()
+        self.rng = router.rng
+        self._statement_cache = StatementCache()
+
+    def parse(self, text: str) -> CachedStatement:
+        """Parse a statement, or return it from the cache. Raises SqlError."""
+        cached: CachedStatement | None = self._statement_cache.get(text)
+        if cached is None:
+            parsed = parse(text)
+            cached = CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters))
+            self._statement_cache.add(text, cached, text, STATEMENT_CACHE_SIZE)
+        return cached

@@ -1,0 +1,88 @@
+"""Dispatch of the statements that have no cached plan: schema changes, EXPLAIN and SHOW."""
+
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.builder import compile_plan
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.session.planned import parameter_types, prepare_statement
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.result import Result
+from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
+from argosy.sql.statements.index import create_index, drop_index
+from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
+from argosy.sql.statements.table import create_table, drop_table
+from argosy.sql.storage.catalog import Schema
+
+TEXT = TypeInfo(Type.TEXT)
+
+
+def execute_utility(
+    parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
+) -> Coro[Result]:
+    """Execute a schema change, EXPLAIN or SHOW."""
+    transaction = state.transaction
+    schema = yield from engine.schemas.current(transaction)
+    match parsed.statement:
+        case ast.Explain(statement, analyze):
+            param_types = parameter_types(params or (None,) * parsed.param_spec.count)
+            prepared = yield from prepare_statement(statement, parsed.param_spec, schema, transaction, param_types)
+            explain = (
+                _explain_analyze(prepared, params, engine, state) if analyze else _explain(prepared, params, engine)
+            )
+            lines = yield from explain
+            return Result(("plan",), first_batch=[(line,) for line in lines], column_types=(TEXT,))
+        case ast.Show() as statement:
+            rows = yield from execute_show(statement, engine.database.router, schema, transaction)
+            columns = SHOW_COLUMNS[statement.subject]
+            return Result(tuple(columns), first_batch=rows, column_types=tuple(columns.values()))
+    yield from _change_schema(parsed.statement, schema, engine, state)
+    return Result(())
+
+
+def _change_schema(statement: Any, schema: Schema, engine: EngineResources, state: TransactionState) -> Coro[None]:
+    transaction = state.transaction
+    match statement:
+        case ast.CreateTable():
+            yield from create_table(statement, schema, transaction, engine.rng)
+        case ast.DropTable():
+            yield from drop_table(statement, schema, transaction, engine.rng)
+            state.schedule(needs_cleanup=True)
+        case ast.CreateIndex():
+            backfill = yield from create_index(statement, schema, transaction, engine.rng, state.autocommit)
+            state.schedule(backfill=backfill)
+        case ast.DropIndex():
+            yield from drop_index(statement, schema, transaction, engine.rng)
+            state.schedule(needs_cleanup=True)
+
+
+def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources) -> Coro[list[str]]:
+    """Return the lines of EXPLAIN, with the ranges that each scan reads."""
+    range_notes = yield from locate_scans(prepared, engine.database, params)
+    return format_plan(prepared, lambda node: range_notes.get(id(node), ""))
+
+
+def _explain_analyze(
+    prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
+) -> Coro[list[str]]:
+    """Execute the statement and return the lines of EXPLAIN ANALYZE, with statistics for each operator."""
+    range_notes = yield from locate_scans(prepared, engine.database, params)
+    profiler, started = Profiler(engine.now), engine.now()
+    executable = compile_plan(prepared, profiler.instrument)
+    execution = yield from executable.start(state.transaction, params)
+    source = executable.factory(execution)
+    if executable.writer is None:
+        count = yield from count_rows(source)
+    else:
+        count = (yield from executable.writer.execute(source, execution)).count
+    elapsed = engine.now() - started
+
+    def note(node: Any) -> str:
+        return "; ".join(filter(None, (range_notes.get(id(node)), profiler.annotation(node))))
+
+    verb = "gave" if executable.writer is None else "wrote"
+    return [*format_plan(prepared, note), f"{verb} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit"]

@@ -48,7 +48,19 @@ if TYPE_CHECKING:
         NodeError,
     )
     from argosy.runtime.entry import connect, open
-    from argosy.txn.protocol.errors import Aborted, BadInput, BadType, DecodeError, OutcomeUnknown, Unavailable
+    from argosy.txn.protocol.errors import (
+        Aborted,
+        BadInput,
+        BadType,
+        DecodeError,
+        HistoryCollected,
+        LeaseExpired,
+        LockLost,
+        NotACounter,
+        OutcomeUnknown,
+        Unavailable,
+        VersionMismatch,
+    )
 
     __version__: str
 
@@ -67,11 +79,16 @@ __all__ = [
     "DirectoryError",
     "DirectoryInUse",
     "DiskError",
+    "HistoryCollected",
+    "LeaseExpired",
+    "LockLost",
     "NodeError",
+    "NotACounter",
     "ObjectMapping",
     "OutcomeUnknown",
     "Transaction",
     "Unavailable",
+    "VersionMismatch",
     "connect",
     "open",
     "pack",
@@ -98,7 +115,19 @@ _EXPORTS = {
         "NodeError",
     ),
     "argosy.runtime.entry": ("connect", "open"),
-    "argosy.txn.protocol.errors": ("Aborted", "BadInput", "BadType", "DecodeError", "OutcomeUnknown", "Unavailable"),
+    "argosy.txn.protocol.errors": (
+        "Aborted",
+        "BadInput",
+        "BadType",
+        "DecodeError",
+        "HistoryCollected",
+        "LeaseExpired",
+        "LockLost",
+        "NotACounter",
+        "OutcomeUnknown",
+        "Unavailable",
+        "VersionMismatch",
+    ),
 }
 
 if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.

@@ -173,6 +173,14 @@ class Tag:
     # txn/requests/count.py
     COUNT_REQUEST: Final = 197
 
+    # txn/requests/versioned.py
+    VERSIONED_READ: Final = 202
+
+    # txn/requests/conditional.py
+    CONDITIONAL_PUT: Final = 205
+    ADD: Final = 206
+    CONDITIONAL_BATCH: Final = 209
+
     # txn/protocol/replies.py
     COMMITTED: Final = 144
     TXN_ABORTED: Final = 145
@@ -195,11 +203,15 @@ class Tag:
     SCAN_INTENTS_RESPONSE: Final = 162
     REFRESH_RESUME: Final = 165
     COUNT_RESPONSE: Final = 198
+    VERSIONED_RESPONSE: Final = 203
+    CONDITION_FAILED: Final = 207
+    ADDED: Final = 208
 
     # txn/requests/follower_read.py
     FOLLOWER_QUERY: Final = 163
     FOLLOWER_READ_INDEX: Final = 164
     FOLLOWER_COUNT: Final = 199
+    FOLLOWER_VERSIONED_READ: Final = 204
 
     # txn/protocol/commit_request.py
     COMMIT_REQUEST: Final = 176

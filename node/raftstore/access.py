@@ -24,6 +24,9 @@ CLIENT_TAGS: Final = frozenset(
         Tag.COUNT_REQUEST,
         Tag.FOLLOWER_QUERY,
         Tag.FOLLOWER_COUNT,
+        Tag.VERSIONED_READ,
+        Tag.FOLLOWER_VERSIONED_READ,
+        Tag.REFRESH,
         # Writes
         Tag.PUT,
         Tag.ONE_PHASE_COMMIT,

@@ -232,6 +232,12 @@ class MvccStorage:
             return None, (None if row[0] else row[VERSION_VALUE])
         return None, None
 
+    def get_versioned(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, int]:
+        """Return the committed value at `read_ts` and its timestamp, or (None, 0) if the key is absent (rule K1)."""
+        for suffix, row in self.view.rows(prefix, version_suffix(read_ts)):
+            return (None, 0) if row[0] else (row[VERSION_VALUE], version_commit_ts(suffix))
+        return None, 0
+
     # -- span scans --------------------------------------------------------------------------------------------------
 
     def scan_keys(

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from argosy.txn.client.committer import TxnCommitter
-from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.txn_state import TxnState
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.errors import Unavailable
@@ -41,7 +41,7 @@ RULES = {
         "self._raise_min_start_ts, self._resolve_intents, ",
         "self._raise_min_start_ts, ",
     ),
-    "track the read set": (KvTransaction, "_read", "self._reads.update(dict.fromkeys(keys))", "pass"),
+    "track the read set": (TxnState, "_read", "self.reads.update(dict.fromkeys(keys))", "pass"),
     "C3: commit_ts is the highest key_commit_ts": (
         TxnCoordinator,
         "commit",

@@ -1,7 +1,9 @@
 """The client side of transactions, written as I/O-free coroutines that run in clients and on nodes.
 
 - `database`: `KvDatabase`, with autocommit operations, snapshots, retries and bulk loading.
-- `transaction`: `KvTransaction`, with its read set, write buffer and savepoints.
+- `transaction`: `KvTransaction`, the operations of one attempt on one keyspace.
+- `txn_state`: an attempt's timestamps, read set and write buffer, and the queries that read its snapshot.
+- `savepoint`: the undo log of the write buffer.
 - `committer`: one-phase and two-phase commit, and the mapping from replies to outcomes.
 - `keyspace`: key prefixes, and the size limits of keys and values.
 - `snapshot_time`: the choice of a snapshot's timestamp.

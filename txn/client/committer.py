@@ -27,7 +27,14 @@ from argosy.txn.protocol.commit_request import (
     GetConflictKey,
 )
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, REFRESH_SPAN_KEYS_MAX, SPANS_MAX, TXN_LIVENESS_SECONDS
-from argosy.txn.protocol.errors import QUORUM_HINT, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import (
+    NO_TIMESTAMP_MESSAGE,
+    QUORUM_HINT,
+    SNAPSHOT_TOO_OLD_MESSAGE,
+    Aborted,
+    OutcomeUnknown,
+    Unavailable,
+)
 from argosy.txn.protocol.replies import (
     Committed,
     Locked,
@@ -82,6 +89,7 @@ class CommitSet:
 
     `reads` and `writes` are sorted by key, and `writes` is not empty. `scanned_rows` is the number of rows found in
     `spans`. With `find_conflict`, an abort by the coordinator costs one more request, which fetches `Aborted.key`.
+    `min_commit_ts` is 0 except in a fresh commit (rule C7), which is also the only one that may have no writes.
     """
 
     start_ts: int
@@ -91,6 +99,7 @@ class CommitSet:
     writes: tuple[KeyWrite, ...]
     scanned_rows: int = 0
     find_conflict: bool = False
+    min_commit_ts: int = 0
 
     @property
     def size(self) -> int:
@@ -139,6 +148,32 @@ class TxnCommitter:
         self._router.observe_timestamp(commit_ts)
         return commit_ts
 
+    def commit_fresh(self, commit_set: CommitSet, timeout: float) -> Coro[int]:
+        """Commit at or above a timestamp that is fetched now, so that the read set is always validated (rule C7)."""
+        fresh_ts = yield from self._router.get_timestamps(1, timeout)
+        if fresh_ts is None:
+            raise Unavailable(NO_TIMESTAMP_MESSAGE)
+        commit_set.min_commit_ts = fresh_ts
+        if commit_set.writes:
+            return (yield from self.commit(commit_set, timeout))
+        yield from self._validate_reads(commit_set, timeout)
+        return fresh_ts
+
+    def _validate_reads(self, commit_set: CommitSet, timeout: float) -> Coro[None]:
+        """Raise Aborted unless the read set is unchanged at `min_commit_ts`. Raises Unavailable."""
+        # Imported here because no other operation runs the coordinator's code in a client.
+        from argosy.txn.coordinator.commit_state import CommitState
+        from argosy.txn.coordinator.coordinator import TxnCoordinator
+
+        # The transaction holds no intents, so it may wait for any other, as one with priority 0 does (rule C6).
+        txn_id, deadline, reads = self._txn_ids.next(), self._router.now() + timeout, frozenset(commit_set.reads)
+        txn = CommitState(txn_id, commit_set.start_ts, 0, deadline, (), (), reads, commit_set.spans, False)
+        reply = yield from TxnCoordinator(self._router, self._resolver).validate_reads(txn, commit_set.min_commit_ts)
+        if type(reply) in (ReadConflict, StartTsTooOld, Locked):
+            raise _abort_error(reply)
+        if type(reply) is not Done:
+            raise read_error(SendResult(reply))
+
     # -- One-phase commit --------------------------------------------------------------------------------------------
 
     def _is_single_range(self, commit_set: CommitSet, deadline: float) -> Coro[bool]:
@@ -151,7 +186,7 @@ class TxnCommitter:
     def _commit_one_phase(self, commit_set: CommitSet, txn_id: bytes, deadline: float) -> Coro[tuple[bytes, int]]:
         """Try a one-phase commit. Returns (txn_id, commit_ts), or (the id to use for two-phase commit, 0)."""
         router, first, start_ts = self._router, commit_set.writes[0][0], commit_set.start_ts
-        result, min_commit_ts, contended = SendResult(), start_ts, False
+        result, min_commit_ts, contended = SendResult(), commit_set.min_commit_ts or start_ts, False
         reads, spans, writes = commit_set.reads, commit_set.spans, commit_set.writes
         rpc_timeout, conflict_key = write_timeout(len(writes)), first if len(writes) == 1 else None
         while True:
@@ -249,7 +284,15 @@ class TxnCommitter:
                     max(remaining - STATUS_CHECK_SECONDS, remaining / 2), OPERATION_TIMEOUT_SECONDS + extra_seconds
                 )
                 request = CommitRequest(
-                    txn_id, commit_set.start_ts, commit_set.priority, timeout, len(chunks) - 1, reads, spans, writes
+                    txn_id,
+                    commit_set.start_ts,
+                    commit_set.priority,
+                    timeout,
+                    len(chunks) - 1,
+                    reads,
+                    spans,
+                    writes,
+                    commit_set.min_commit_ts,
                 )
                 started_at = router.now()
                 reply, liveness_timeout = yield from self._send_commit(

@@ -19,7 +19,8 @@ from argosy.txn.client.committer import TxnCommitter, TxnIdGenerator, read_error
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.replica_selector import ReplicaSelector
 from argosy.txn.client.snapshot_time import SnapshotTimestamps
-from argosy.txn.client.transaction import KvTransaction, Row, SendQuery
+from argosy.txn.client.transaction import KvTransaction, Row
+from argosy.txn.client.txn_state import SendQuery, TxnState
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, StartTsTooOld, TxnAborted
@@ -124,6 +125,10 @@ class KvDatabase:
                 return value
             if type(result.reply) is not BelowSafePoint:
                 raise read_error(result)
+
+    def get_versioned(self, key: bytes) -> Coro[tuple[bytes | None, int]]:
+        """Return the value of `key` and its version, or (None, 0) if it does not exist. Raises Unavailable."""
+        return self.begin().get_versioned(key)
 
     def get_pair(self, first: bytes, second: bytes) -> Coro[tuple[bytes | None, ...] | None]:
         """Read two keys at one timestamp with a single message.
@@ -239,7 +244,7 @@ class KvDatabase:
     def begin(self, priority: int = 0) -> KvTransaction:
         """Begin a transaction. A retry passes the `priority` of the previous attempt."""
         send = self._call_nearest if self._nearest else None
-        return KvTransaction(self.router, self._committer, self.keyspace, self.timeout, priority, send_query=send)
+        return KvTransaction(TxnState(self.router, self.timeout, priority, 0, send), self._committer, self.keyspace)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
         """Begin a read-only transaction that reads from the nearest replica (`txn/client/replica_selector.py`).
@@ -255,9 +260,7 @@ class KvDatabase:
         else:
             snapshot_ts = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
         send = self._call_nearest if read_ts is None and not staleness else self._call_stale
-        return KvTransaction(
-            self.router, self._committer, self.keyspace, self.timeout, read_ts=snapshot_ts, send_query=send
-        )
+        return KvTransaction(TxnState(self.router, self.timeout, 0, snapshot_ts, send), self._committer, self.keyspace)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order, from one snapshot."""

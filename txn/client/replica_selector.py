@@ -10,9 +10,10 @@ from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse
+from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse, VersionedResponse
 from argosy.txn.requests.count import CountRequest
-from argosy.txn.requests.follower_read import FollowerCount, FollowerQuery
+from argosy.txn.requests.follower_read import FollowerCount, FollowerQuery, FollowerVersionedRead
+from argosy.txn.requests.versioned import VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 
@@ -38,12 +39,11 @@ class ReplicaSelector:
         descriptor = router.range_cache.find(key)
         node = 0 if descriptor is None else self._choose(descriptor)
         if descriptor is not None and node:
-            wrapper: Any = FollowerCount if type(message) is CountRequest else FollowerQuery
-            started_at, request = router.now(), wrapper(message, self._stale_read)
+            started_at, request = router.now(), self._wrap(message)
             reply = yield Send(
                 node, descriptor.group_id, descriptor.range_version, request, min(RPC_TIMEOUT_SECONDS, timeout)
             )
-            if isinstance(reply, ReadResponse | ScanResponse | CountResponse | BelowSafePoint):
+            if isinstance(reply, ReadResponse | ScanResponse | CountResponse | VersionedResponse | BelowSafePoint):
                 return SendResult(reply, 0, descriptor.range_version)
             if isinstance(reply, UNAVAILABLE_REPLIES):
                 self._avoided_until[descriptor.group_id] = router.now() + AVOID_SECONDS
@@ -51,6 +51,14 @@ class ReplicaSelector:
                 router.range_cache.update(reply.descriptors)
             timeout -= router.now() - started_at
         return (yield from router.call(key, message, timeout, follow_range_change=follow_range_change))
+
+    def _wrap(self, message: Any) -> FollowerQuery:
+        """Return the form of a query that a follower accepts."""
+        if type(message) is VersionedRead:
+            return FollowerVersionedRead(message.query, self._stale_read)
+        if type(message) is CountRequest:
+            return FollowerCount(message, self._stale_read)
+        return FollowerQuery(message, self._stale_read)
 
     def _choose(self, descriptor: RangeDescriptor) -> int:
         """Return the nearest node with a follower of the range, or 0 to go straight to the leader."""

@@ -33,6 +33,7 @@ class CommitState:
     reads: frozenset[bytes]
     spans: tuple[tuple[bytes, bytes], ...]
     reads_in_write_set: bool
+    min_commit_ts: int = 0  # the client's lower bound for `commit_ts`, if it has one (rule C7)
     key_commit_ts: dict[bytes, int] = field(default_factory=dict)
     failure: Any = None
     ambiguous: bool = False
@@ -46,6 +47,7 @@ class CommitState:
         """Return the Prewrite for some of the writes. Only the message with the primary lists the write set."""
         primary = self.keys[0]
         keys = self.keys if writes[0][0] == primary else ()
+        min_commit_ts = max(min_commit_ts, self.min_commit_ts)
         return Prewrite(
             self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, self.reads_in_write_set
         )
@@ -68,7 +70,16 @@ def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[Comm
         read_keys.update(keys[bisect_left(keys, start) : bisect_left(keys, end)])
     items = tuple([(key, value, key in read_keys) for key, value in writes])
     return CommitState(
-        request.txn_id, request.start_ts, request.priority, deadline, keys, items, reads, spans, reads_in_write_set
+        request.txn_id,
+        request.start_ts,
+        request.priority,
+        deadline,
+        keys,
+        items,
+        reads,
+        spans,
+        reads_in_write_set,
+        request.min_commit_ts,
     )
 
 

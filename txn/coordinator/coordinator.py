@@ -230,6 +230,10 @@ class TxnCoordinator:
             return (yield from self._abort(txn))
         return (yield from self._finalize(txn, commit_ts))
 
+    def validate_reads(self, txn: CommitState, read_ts: int) -> Coro[Any]:
+        """Refresh the reads of a transaction without writes at `read_ts` (rule C7). A client runs this itself."""
+        return self._refresh(txn, read_ts)
+
     def _refresh(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
         """Refresh the reads that are outside the write set. Returns Done, or the first failure."""
         reads = sorted(txn.reads.difference(txn.keys))

@@ -30,7 +30,8 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
     """A request to run a two-phase commit, answered as soon as the outcome is certain (rules C3 to C5).
 
     The reads, spans and writes of `chunk_count` earlier chunks precede those in this message, and all writes together
-    are in key order. The coordinator aborts after `timeout` seconds (rule F3).
+    are in key order. The coordinator aborts after `timeout` seconds (rule F3). No key is written below `min_commit_ts`
+    (rule C7).
 
     Replies: Committed, TxnAborted, ReadConflict, StartTsTooOld, DiskFull or AmbiguousCommit. Refused and Busy mean that
     the commit was not started.
@@ -44,11 +45,12 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
+    min_commit_ts: int = 0
 
     def check(self) -> None:
         """Validate the fields."""
         require(
-            is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority),
+            is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.min_commit_ts),
             "a commit has an invalid transaction id or timestamp",
         )
         require(

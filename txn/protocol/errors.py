@@ -32,9 +32,11 @@ class Aborted(ArgosyError):
 class OutcomeUnknown(ArgosyError):
     """The write may have been applied, or may be applied later.
 
-    No node that knew the outcome responded in time. Check the data before retrying, unless applying the write twice is
-    harmless.
+    No node that knew the outcome responded in time. Pass `ticket` to `Database.outcome` to learn what happened, in this
+    process or another. `ticket` is empty if the error did not come from a key-value write.
     """
+
+    ticket = b""
 
 
 @public
@@ -57,5 +59,57 @@ class DecodeError(BadInput):
     """Bytes are not a packed key, or a mapping's codec cannot decode a stored value. Nothing was changed."""
 
 
+@public
+class VersionMismatch(ArgosyError):
+    """A conditional write was refused, because the key has another version. Nothing was written.
+
+    `value` and `version` are what the key held instead, or None and 0 if it did not exist.
+    """
+
+    def __init__(self, value: bytes | None, version: int) -> None:
+        found = f"has version {version}" if version else "does not exist"
+        super().__init__(f"version mismatch: the key {found}; nothing was written")
+        self.value = value
+        self.version = version
+
+
+@public
+class NotACounter(ArgosyError):
+    """The value is not a signed 64-bit integer in decimal, or the sum would not be one. Nothing was written."""
+
+
+@public
+class HistoryCollected(ArgosyError):
+    """The requested history is older than the retention period. `safe_point` is the GC bound, or 0 if it is unknown."""
+
+    def __init__(self, safe_point: int, message: str = "") -> None:
+        super().__init__(
+            message
+            or f"the history before timestamp {safe_point} has been garbage collected; read the current data and "
+            "continue from there, or increase the retention period (retention_seconds)"
+        )
+        self.safe_point = safe_point
+
+
+@public
+class LeaseExpired(ArgosyError):
+    """The lease has expired or was revoked. Its keys are deleted, and it cannot be renewed."""
+
+
+@public
+class LockLost(ArgosyError):
+    """The lock that guards a transaction is no longer held. Nothing was written, and retrying cannot help."""
+
+
 # The failures of one key-value operation, after which the node or connection is still usable.
-OPERATION_ERRORS = (Aborted, OutcomeUnknown, Unavailable, BadInput)
+OPERATION_ERRORS = (
+    Aborted,
+    OutcomeUnknown,
+    Unavailable,
+    BadInput,
+    VersionMismatch,
+    NotACounter,
+    HistoryCollected,
+    LeaseExpired,
+    LockLost,
+)

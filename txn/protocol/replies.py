@@ -61,6 +61,24 @@ class StartTsTooOld(Message, frozen=True, tag=Tag.START_TS_TOO_OLD):
     request_ts: int
 
 
+class ConditionFailed(Message, frozen=True, tag=Tag.CONDITION_FAILED):
+    """A conditional put or an add found this value and version at `read_ts`, and wrote nothing.
+
+    Another attempt of the request may still succeed (rule K3).
+    """
+
+    read_ts: int
+    value: bytes | None
+    version: int
+
+
+class Added(Message, frozen=True, tag=Tag.ADDED):
+    """An add is committed at `commit_ts`, and has set the counter to `total`."""
+
+    commit_ts: int
+    total: int
+
+
 class PrewriteResponse(Message, frozen=True, tag=Tag.PREWRITE_RESPONSE):
     """Every key has an intent or a version of this transaction. The timestamps are in the order of the writes."""
 
@@ -115,6 +133,19 @@ class ScanResponse(Message, frozen=True, tag=Tag.SCAN_RESPONSE):
     rows: tuple[tuple[bytes, bytes], ...]
     resume_key: bytes | None
     holds_rows: ClassVar[bool] = True
+
+
+class VersionedResponse(Message, frozen=True, tag=Tag.VERSIONED_RESPONSE):
+    """The reply to a read or scan, and the version of each of its values or rows. A missing key has version 0."""
+
+    response: ReadResponse | ScanResponse
+    versions: tuple[int, ...]
+    holds_rows: ClassVar[bool] = True
+
+    @property
+    def read_ts(self) -> int:
+        """The timestamp of the read."""
+        return self.response.read_ts
 
 
 class CountResponse(Message, frozen=True, tag=Tag.COUNT_RESPONSE):

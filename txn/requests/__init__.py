@@ -6,6 +6,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 
 - `read`: point reads, scans, refreshes and status queries.
 - `count`: counts of the keys in a span.
+- `versioned`: reads that also return versions.
 - `follower_read`: reads that any replica may serve.
 - `put`: autocommit puts and deletes.
 - `write`: one-phase commits and prewrites.

@@ -29,6 +29,7 @@ from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, require
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.versioned import VersionedRead, with_versions
 
 # A read of more keys asks for the enclosing span instead, which takes fewer bytes and one timestamp cache entry.
 POINT_KEYS_MAX = 16
@@ -121,6 +122,18 @@ class FollowerCount(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_COUNT)
 
     returns_rows: ClassVar[bool] = False
     query: CountRequest  # type: ignore[assignment]
+
+
+class FollowerVersionedRead(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_VERSIONED_READ):
+    """A point read or scan that any replica may serve, and whose reply includes versions."""
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Evaluate the wrapped query as a versioned read on the leader."""
+        return VersionedRead(self.query).read(machine, request, now)
+
+    def try_answer(self, machine: StateMachine, request: Request, granted: "FollowerReadIndex | None") -> Any:
+        """Serve the query like `FollowerQuery`, and add the versions."""
+        return with_versions(machine, self.query, super().try_answer(machine, request, granted))
 
 
 class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_INDEX):

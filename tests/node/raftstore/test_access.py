@@ -54,6 +54,7 @@ CLIENT_REQUESTS = {
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
     *("VerifyRows", "CompareReplicas"),
+    *("VersionedRead", "FollowerVersionedRead", "Refresh"),
 }
 NODE_REQUESTS = {
     *(
@@ -80,7 +81,6 @@ NODE_REQUESTS = {
     ),
     *(
         "Prewrite",
-        "Refresh",
         "ResolveIntents",
         "ScanIntents",
         "FollowerReadIndex",

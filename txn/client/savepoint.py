@@ -1,0 +1,36 @@
+"""Savepoints in a transaction's write buffer."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+_ABSENT: Any = object()
+
+
+class Savepoint:
+    """An undo log that restores a transaction's write buffer to an earlier state.
+
+    It records only the keys that change, because the cost of a full copy would grow with the buffer.
+    """
+
+    __slots__ = ("_size", "_undo_log")
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+        self._undo_log: dict[bytes, Any] = {}
+
+    def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
+        """Save the current state of `keys`. Call this before writing them."""
+        undo_log = self._undo_log
+        for key in keys:
+            if key not in undo_log:
+                undo_log[key] = writes.get(key, _ABSENT)
+
+    def restore(self, writes: Any) -> int:
+        """Undo the recorded changes to `writes`, and return its size in bytes at the savepoint."""
+        for key, value in self._undo_log.items():
+            if value is _ABSENT:
+                writes.pop(key, None)
+            else:
+                writes[key] = value
+        self._undo_log.clear()
+        return self._size

@@ -1,0 +1,254 @@
+"""The state of one attempt of a transaction, and the queries that read its snapshot.
+
+`KvTransaction` is a view of this state on one keyspace. The keys stored here are range keys, with a keyspace prefix.
+"""
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import Any, Protocol, cast
+
+from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.ranges.base.config import READ_KEYS_MAX
+from argosy.ranges.base.messages import EpochNotMatch
+from argosy.ranges.routing.batching import send_to_leaders
+from argosy.ranges.routing.range_cache import KeyRoute
+from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
+from argosy.txn.client.committer import coalesce_spans, read_error
+from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
+from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse, VersionedResponse
+from argosy.txn.requests.read import ReadRequest
+
+# The write buffer shared by all transactions that have not written yet. Most transactions only read.
+NO_WRITES: Mapping[bytes, bytes | None] = {}
+_QUERY_RESPONSES = (ReadResponse, ScanResponse, CountResponse, VersionedResponse)
+
+
+class SendQuery(Protocol):
+    """A function that delivers a query to a replica, such as `Router.call` or `ReplicaSelector.call`."""
+
+    def __call__(
+        self, key: bytes, message: Any, timeout: float, *, follow_range_change: bool = True
+    ) -> Coro[SendResult]:
+        """Send the query, with retries, and return the result."""
+        ...
+
+
+class TxnState:
+    """The timestamps, read set and write buffer that all views of one attempt share.
+
+    1. All reads are at `start_ts`. It is 0 until the first read, or the commit of a blind write, assigns it.
+    2. `priority` is the `start_ts` of the first attempt, and is passed on to retries.
+    3. The read set holds keys whether or not they exist, and the part of each scan that was covered. A point read
+       served from the transaction's own writes is not added to it.
+    4. `timestamp` is `start_ts`, and becomes the commit timestamp after the commit.
+    5. With a `read_ts`, the transaction is a read-only snapshot and keeps no read set.
+    6. `_prefetched` holds values at `start_ts` that were fetched early. The transaction's own writes take precedence.
+    7. With `fresh_commit`, the commit validates the read set at a new timestamp (rule C7).
+    """
+
+    def __init__(
+        self, router: Router, timeout: float, priority: int = 0, read_ts: int = 0, send_query: SendQuery | None = None
+    ) -> None:
+        self.start_ts = self.timestamp = read_ts
+        self.priority = priority or read_ts
+        self.finished = False
+        self.read_only = read_ts > 0
+        self.fresh_commit = False
+        self.timeout = timeout
+        self.writes: Any = NO_WRITES
+        self.write_bytes = 0
+        self.savepoint: Savepoint | None = None  # set while `KvTransaction.with_savepoint` runs
+        self.reads: dict[bytes, None] = {}
+        self.spans: list[tuple[bytes, bytes]] = []
+        self.scanned_rows = 0  # the number of rows found in `spans`
+        # The rows fetched for the last page, if buffered deletes left that page short of its limit. Otherwise 0.
+        self.masked_rows = 0
+        self._send_query = send_query or router.call
+        self._leader_reads = send_query is None
+        self._router = router
+        self._prefetched: dict[bytes, bytes | None] = {}
+        self._coalesced_count = 0  # the length of `spans` after it was last coalesced
+
+    def require_open(self) -> None:
+        """Raise BadInput if the transaction has ended."""
+        if self.finished:
+            raise BadInput("the transaction has already ended; begin a new one")
+
+    def get(self, keyspace: Keyspace, key: bytes, prefetch: bytes | None) -> Coro[bytes | None]:
+        """Return the value of `key`, or None. The same request fetches `prefetch` if that is in the same range."""
+        self.require_open()
+        range_key = keyspace.range_key(key)
+        if range_key in self.writes:
+            value: bytes | None = self.writes[range_key]
+            return value
+        if range_key in self._prefetched:
+            return self._prefetched.pop(range_key)
+        router = self._router
+        descriptor = router.range_cache.find(range_key) if self._leader_reads else None
+        node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
+        if descriptor is not None and node is not None:  # The fast path: most gets need only this one Send.
+            read_ts, keys = self.start_ts, [range_key]
+            if (
+                prefetch is not None
+                and descriptor.start <= (prefetch_key := keyspace.range_key(prefetch)) < descriptor.end
+            ):
+                keys.append(prefetch_key)
+            reply = yield Send(
+                node,
+                descriptor.group_id,
+                descriptor.range_version,
+                ReadRequest(tuple(keys), read_ts),
+                RPC_TIMEOUT_SECONDS,
+            )
+            if type(reply) is ReadResponse and self._accept_read_ts(reply.read_ts):
+                return self._record_values(keys, reply.values)
+            if read_ts and type(reply) is BelowSafePoint:
+                raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
+            router.record_failure(descriptor, node, reply)
+        values = yield from self._read((range_key,), skip_fast_path=True)
+        return values[0]
+
+    def _record_values(self, keys: list[bytes], values: tuple[bytes | None, ...]) -> bytes | None:
+        """Add `keys` to the read set, keep the prefetched values, and return the first value."""
+        for key, value in zip(keys[1:], values[1:], strict=True):
+            self._prefetched[key] = value
+        if not self.read_only:
+            self.reads.update(dict.fromkeys(keys))
+        return values[0]
+
+    def get_many(self, keyspace: Keyspace, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
+        """Return the values of `keys` in the same order. Ranges are read in parallel."""
+        self.require_open()
+        range_keys = [keyspace.range_key(key) for key in keys]
+        writes = self.writes
+        value_by_key: dict[bytes, bytes | None] = (
+            {key: writes[key] for key in range_keys if key in writes} if writes else {}
+        )
+        missing = sorted({key for key in range_keys if key not in value_by_key})
+        routes = (
+            self._router.range_cache.route_keys(missing) if self._leader_reads and len(missing) <= READ_KEYS_MAX else []
+        )
+        if len(routes) > 1:
+            yield from self.ensure_start_ts()
+            messages = [ReadRequest(tuple(missing[part]), self.start_ts) for _, _, part in routes]
+            missing = self._record_replies(
+                missing, routes, (yield send_to_leaders(routes, messages, RPC_TIMEOUT_SECONDS)), value_by_key
+            )
+        batches = yield from self._router.batch_by_range(missing, bytes, unit_size, READ_KEYS_MAX)
+        values: tuple[tuple[bytes | None, ...], ...] = ()
+        if len(batches) == 1:
+            values = ((yield from self._read(batches[0])),)
+        elif batches:
+            yield from self.ensure_start_ts()
+            values = yield from Gather(tuple([self._read(batch) for batch in batches]))
+        for batch, part in zip(batches, values, strict=True):
+            value_by_key.update(zip(batch, part, strict=True))
+        return [value_by_key[key] for key in range_keys]
+
+    def _record_replies(
+        self, keys: list[bytes], routes: list[KeyRoute], replies: tuple[Any, ...], values: dict[bytes, bytes | None]
+    ) -> list[bytes]:
+        """Store successful replies in `values` and add their keys to the read set. Returns the keys to retry."""
+        retry_keys: list[bytes] = []
+        for (descriptor, node, key_slice), reply in zip(routes, replies, strict=True):
+            route_keys = keys[key_slice]
+            if type(reply) is ReadResponse and len(reply.values) == len(route_keys):
+                values.update(zip(route_keys, reply.values, strict=True))
+                if not self.read_only:
+                    self.reads.update(dict.fromkeys(route_keys))
+            else:
+                self._router.record_failure(descriptor, node, reply)
+                retry_keys += route_keys
+        return retry_keys
+
+    def record_span(self, first: bytes, last: bytes, row_count: int) -> None:
+        """Add a span with `row_count` stored rows to the read set."""
+        if not self.read_only:
+            self.spans.append((first, last))
+            self.scanned_rows += row_count
+        # Coalesce only after the list has doubled, so that the amortized cost per page stays constant.
+        if len(self.spans) > 64 + 2 * self._coalesced_count:
+            self.spans = list(coalesce_spans(self.spans))
+            self._coalesced_count = len(self.spans)
+
+    def ensure_start_ts(self) -> Coro[None]:
+        """Fetch `start_ts` from the oracle, unless a read has already assigned it."""
+        if not self.start_ts:
+            ts = yield from self._router.get_timestamps(1, self.timeout)
+            if ts is None:
+                raise Unavailable(NO_TIMESTAMP_MESSAGE)
+            self._accept_read_ts(ts)
+
+    def _accept_read_ts(self, read_ts: int) -> bool:
+        """Return whether a read was served at `start_ts`. The first read's timestamp becomes `start_ts`."""
+        if not self.start_ts:
+            self.start_ts = self.timestamp = read_ts
+            self.priority = self.priority or read_ts
+        self._router.observe_timestamp(read_ts)
+        return read_ts == self.start_ts
+
+    def _read(self, keys: tuple[bytes, ...], skip_fast_path: bool = False) -> Coro[tuple[bytes | None, ...]]:
+        """Read keys that are believed to be in one range, and add them to the read set."""
+        fetched: tuple[bytes | None, ...] = ()
+        remaining = keys
+        while reply := (
+            yield from self.query(remaining[0], partial(ReadRequest, remaining), len(remaining) == 1, skip_fast_path)
+        ):
+            fetched += cast(tuple[bytes | None, ...], reply.values)
+            remaining = keys[len(fetched) :]
+            if not remaining:  # Keys remain if their values did not fit in the reply.
+                if not self.read_only:
+                    self.reads.update(dict.fromkeys(keys))
+                return fetched
+        yield from self.ensure_start_ts()
+        batches = yield from self._router.batch_by_range(keys, bytes, unit_size, READ_KEYS_MAX)
+        values = yield from Gather(tuple(self._read(batch) for batch in batches))
+        return tuple(value for batch_values in values for value in batch_values)
+
+    def query(
+        self,
+        key: bytes,
+        make_query: Callable[[int], Any],
+        follow_range_change: bool = True,
+        skip_fast_path: bool = False,
+    ) -> Coro[Any]:
+        """Send one query at `start_ts` and return its reply.
+
+        For the transaction's first query, the serving node fetches a timestamp, which becomes `start_ts`. Unless
+        `skip_fast_path` is set, a cached leader is tried first with a single Send. Returns None if
+        `follow_range_change` is false and the keys may have been split across ranges.
+        """
+        router = self._router
+        descriptor = router.range_cache.find(key) if self._leader_reads and not skip_fast_path else None
+        node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
+        if descriptor is not None and node is not None:
+            read_ts = self.start_ts
+            reply = yield Send(
+                node, descriptor.group_id, descriptor.range_version, make_query(read_ts), RPC_TIMEOUT_SECONDS
+            )
+            if type(reply) in _QUERY_RESPONSES and self._accept_read_ts(reply.read_ts):
+                return reply
+            if read_ts and type(reply) is BelowSafePoint:
+                raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
+            router.record_failure(descriptor, node, reply)
+            if not follow_range_change and type(reply) is EpochNotMatch:
+                return None
+        deadline = router.now() + self.timeout
+        while True:
+            read_ts = self.start_ts
+            result = yield from self._send_query(
+                key, make_query(read_ts), deadline - router.now(), follow_range_change=follow_range_change
+            )
+            reply = result.reply
+            if reply is MOVED:
+                return None
+            if type(reply) is BelowSafePoint:
+                if read_ts:
+                    raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
+            elif type(reply) not in _QUERY_RESPONSES:
+                raise read_error(result)
+            else:
+                if self._accept_read_ts(reply.read_ts):
+                    return reply

@@ -36,6 +36,7 @@ SQLSTATE_NAMES = {
     "42P07": "duplicate table or index",
     "42P10": "invalid conflict target",
     "42P16": "invalid table definition",
+    "42P17": "invalid object definition",
     "53200": "out of memory",
     "54000": "limit exceeded",
     "54001": "statement too complex",

@@ -32,6 +32,7 @@ class TypeInfo(NamedTuple):
 
     type: Type
     nullable: bool = False
+    declared: str = ""  # the declared type, such as CHAR(2), if it says more than `type`
 
 
 # Ordered from narrowest to widest. Arithmetic on two types gives the wider one.

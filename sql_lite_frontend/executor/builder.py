@@ -24,6 +24,7 @@ from argosy.sql.executor.subquery import CompiledInitPlan, build_apply, run_init
 from argosy.sql.executor.write import WriteExecutor
 from argosy.sql.expression.compiler import ParamRows, Rows
 from argosy.sql.expression.nodes import Parameter, split_conjuncts, walk
+from argosy.sql.functions.environment import Environment
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -66,12 +67,28 @@ class Executable:
         except SqlError:  # Execution reports the error, provided that this plan is still current then.
             return None
 
-    def start(self, transaction: KvTransaction, params: tuple[Any, ...]) -> Coro[ExecutionContext]:
-        """Create the execution context for `params`, evaluating all uncorrelated subqueries first."""
-        execution = ExecutionContext(transaction, params)
+    def start(
+        self, transaction: KvTransaction, params: tuple[Any, ...], environment: Callable[[], Environment] | None = None
+    ) -> Coro[ExecutionContext]:
+        """Create the execution context for `params`, evaluating all uncorrelated subqueries first.
+
+        `environment` is called only if the plan reads the clock or is random.
+        """
+        execution, extra_params = ExecutionContext(transaction, params), self.prepared.extra_params
+        if (position := self.prepared.environment) is not None:
+            assert environment is not None, "a plan that reads the clock or is random needs an environment"
+            execution.params = (*params, *(None,) * (position - len(params)), environment())
+            extra_params -= len(execution.params) - len(params)
         if self.prepared.extra_params:
-            execution = yield from run_init_plans(self.init_plans, self.prepared.extra_params, execution)
+            execution = yield from run_init_plans(self.init_plans, extra_params, execution)
         return execution
+
+    def with_environment(self, param_rows: ParamRows, environment: Callable[[], Environment]) -> ParamRows:
+        """Return the parameter rows for `bulk_rows` or `bulk_batches`, with the environment if the plan needs it."""
+        if self.prepared.environment is None:
+            return param_rows
+        extra = (environment(),)
+        return [each + extra for each in param_rows]
 
 
 def prepare(
@@ -84,7 +101,10 @@ def prepare(
     else:
         query_plan = DmlPlanner(context).build(statement)
     init_plans = tuple(replace(each, query=optimize(each.query)) for each in context.init_plans)
-    return plan.PreparedPlan(optimize(query_plan.root), query_plan.columns, init_plans, context.extra_params)
+    environment = None if context.environment_parameter is None else context.environment_parameter.position
+    return plan.PreparedPlan(
+        optimize(query_plan.root), query_plan.columns, init_plans, context.extra_params, environment
+    )
 
 
 Instrumenter = Callable[[Any, OperatorFactory], OperatorFactory]
@@ -120,7 +140,7 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
 
 
 def _type_infos(expressions: Sequence[Any]) -> tuple[TypeInfo, ...]:
-    return tuple(TypeInfo(each.type, each.nullable) for each in expressions)
+    return tuple(TypeInfo(each.type, each.nullable, each.declared) for each in expressions)
 
 
 def _point_span(node: Any) -> SpanEvaluator | None:
@@ -136,7 +156,7 @@ def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     """Compile the plan of a write for `executemany`."""
     executable = compile_plan(prepared)
     root = prepared.root
-    if prepared.extra_params or not isinstance(root.source, plan.Values):
+    if prepared.extra_params > (prepared.environment is not None) or not isinstance(root.source, plan.Values):
         return executable
     bulk_rows = compile_bulk_values(root.source)
     if root.conflict is None or root.conflict.update is None:

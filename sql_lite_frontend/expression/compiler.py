@@ -87,6 +87,7 @@ class CodeGenerator:
     def __init__(self, field_refs: Mapping[Field, ast.expr]) -> None:
         self._field_refs = field_refs
         self._count = 0
+        self._let_names: list[str] = []
         self.namespace: dict[str, Any] = {"__builtins__": {}}
 
     def add_global(self, value: Any) -> str:
@@ -113,12 +114,18 @@ class CodeGenerator:
             case Constant(value):
                 return ast.Constant(value) if type(value) in LITERAL_TYPES else load(self.add_global(value))
         if expr.function is not None:
-            return self._strict(expr)
+            if expr.strict:
+                return self._strict(expr)
+            return call(self.add_global(expr.function), *map(self.value, expr.arguments))
         match expr.name:
             case "case":
                 return self._case(expr)
             case "coalesce":
                 return self._coalesce(expr.arguments)
+            case "let":
+                return self._let(*expr.arguments)
+            case "let_value":
+                return load(self._let_names[-1])
             case "answer" | "among":
                 return call(self.add_global(SUBQUERY_FUNCTIONS[expr.name]), *map(self.value, expr.arguments))
             case "and" | "or" if expr.nullable:
@@ -130,6 +137,15 @@ class CodeGenerator:
                 (left, right), tests = self._all_null_checked(expr.arguments)
                 return ast.IfExp(tests, ast.Compare(left, [COMPARISON_OPS[name]()], [right]), ast.Constant(None))
         return self.is_true(expr)
+
+    def _let(self, value: Expression, body: Expression) -> ast.expr:
+        """Return code that computes `value` and then `body`, which reads that value through let_value."""
+        name = self.new_temp()
+        assignment = self._assign(name, value)
+        self._let_names.append(name)
+        code = subscript(ast.Tuple([assignment, self.value(body)], ast.Load()), 1)
+        self._let_names.pop()
+        return code
 
     def _three_valued_logic(self, expr: Operation) -> ast.expr:
         """Return code for a nullable AND or OR, which stops at the first operand that decides the result."""

@@ -17,6 +17,7 @@ class Field:
     table: str = ""
     position: int = -1  # column position in the table
     literal: bool = False  # whether `is_literal` holds for all of its values
+    declared: str = ""  # the declared type, such as CHAR(2), if it says more than `type`
 
     def __str__(self) -> str:
         return f"{self.table}.{self.name}" if self.table else self.name
@@ -28,6 +29,11 @@ class Constant:
 
     value: Any
     type: Type
+
+    @property
+    def declared(self) -> str:
+        """The declared type, which a constant does not have."""
+        return ""
 
     @property
     def nullable(self) -> bool:
@@ -53,6 +59,7 @@ class Parameter:
     nullable: bool
     name: str = ""
     literal: bool = True
+    declared: str = ""
 
     def __str__(self) -> str:
         return self.name or f"?{self.position + 1}"
@@ -63,8 +70,11 @@ class Operation:
     """An operator or a function call.
 
     If `function` is set, the operation is strict: the result is NULL if any argument is NULL, and otherwise the
-    function's result. If it is not set, `name` is one of and, or, not, a comparison operator, is_null, is_true,
-    is_false, distinct_from, case, coalesce, answer (the result of a subquery) and among (IN with a subquery).
+    function's result. With `strict` false, the function receives NULLs too. If `function` is not set, `name` is
+    one of and, or, not, a comparison operator, is_null, is_true, is_false, distinct_from, case, coalesce, answer (the
+    result of a subquery), among (IN with a subquery), let and let_value (see `evaluate_once`).
+
+    A `volatile` operation has a new result at each evaluation, so it must not be folded, copied or moved.
 
     `exact` is set on a REAL operation whose only REAL inputs are float parameters. It is the same calculation in
     decimal, which the binder uses instead if the result is combined with a NUMERIC.
@@ -76,6 +86,9 @@ class Operation:
     nullable: bool
     function: Callable[..., Any] | None = field(default=None, compare=False)  # implied by the name and the arguments
     exact: "Expression | None" = field(default=None, compare=False, repr=False)
+    volatile: bool = field(default=False, compare=False)
+    strict: bool = field(default=True, compare=False)
+    declared: str = field(default="", compare=False)
 
     def __str__(self) -> str:
         inner = [str(each) for each in self.arguments]
@@ -108,6 +121,19 @@ def walk(expression: Expression) -> Iterator[Expression]:
     if isinstance(expression, Operation):
         for each in expression.arguments:
             yield from walk(each)
+
+
+def is_volatile(expression: Expression) -> bool:
+    """Return whether two evaluations of the expression for the same row can differ."""
+    return isinstance(expression, Operation) and (expression.volatile or any(map(is_volatile, expression.arguments)))
+
+
+def evaluate_once(value: Expression, build: Callable[[Expression], Expression]) -> Expression:
+    """Return `build(value)`, in which `value` may appear several times but is evaluated only once if it is volatile."""
+    if not is_volatile(value):
+        return build(value)
+    body = build(Operation("let_value", (), value.type, value.nullable, volatile=True))
+    return Operation("let", (value, body), body.type, body.nullable)
 
 
 def referenced_fields(*expressions: Expression | None) -> dict[Field, None]:

@@ -53,7 +53,7 @@ def _equated_fields(conjunct: Expression) -> tuple[Field, Field] | None:
 
 def _transfer_predicate(conjunct: Expression, field: Field, other: Field) -> Expression | None:
     """Rewrite a comparison of one of two equal fields with constants to use the other field, or return None."""
-    if not isinstance(conjunct, Operation) or conjunct.name not in PROPAGATED_OPERATORS:
+    if not isinstance(conjunct, Operation) or conjunct.name not in PROPAGATED_OPERATORS or nodes.is_volatile(conjunct):
         return None
     (old, *other_fields) = nodes.referenced_fields(conjunct) or (None,)
     if other_fields or old not in (field, other) or not any(each is old for each in conjunct.arguments):

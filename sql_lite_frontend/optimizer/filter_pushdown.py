@@ -39,7 +39,7 @@ def _fold(expression: Expression) -> Expression:
     if not isinstance(expression, Operation):
         return expression
     folded = replace(expression, arguments=tuple(map(_fold, expression.arguments)))
-    if not all(isinstance(each, Constant) for each in folded.arguments):
+    if folded.volatile or not all(isinstance(each, Constant) for each in folded.arguments):
         return folded
     try:
         return Constant(compile_scalar(folded)(()), folded.type)
@@ -51,7 +51,8 @@ def push_filters(root: Any) -> Any:
     """Move each conjunct down to the lowest node that provides all of its fields, ideally into a scan.
 
     A filter above an outer join is not pushed into its right side. There it would turn matched left rows into
-    NULL-padded ones instead of removing them.
+    NULL-padded ones instead of removing them. A volatile conjunct stays in a filter, where it is evaluated once for
+    each row and is hidden from the rules that choose spans and join keys.
     """
     return transform_up(root, _push_filter)
 
@@ -63,7 +64,10 @@ def _push_filter(node: Any) -> Any:
         left, right, rest = _partition_conjuncts(node, split_conjuncts(node.condition))
         if node.outer:
             left, rest = (), (*left, *rest)
-        return replace(node, left=_push(node.left, left), right=_push(node.right, right), condition=conjoin(*rest))
+        volatile = [] if node.outer else [each for each in rest if nodes.is_volatile(each)]
+        condition = conjoin(*(each for each in rest if each not in volatile))
+        pushed = replace(node, left=_push(node.left, left), right=_push(node.right, right), condition=condition)
+        return plan.with_filter(pushed, conjoin(*volatile))
     return node
 
 
@@ -85,6 +89,10 @@ def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tu
 def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
     if not conjuncts:
         return node
+    if volatile := [each for each in conjuncts if nodes.is_volatile(each)]:
+        return plan.with_filter(
+            _push(node, tuple(each for each in conjuncts if each not in volatile)), conjoin(*volatile)
+        )
     match node:
         case plan.Scan():
             return replace(node, condition=conjoin(node.condition, *conjuncts))
@@ -103,7 +111,10 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
         case plan.Project():
             return _push_through(node, conjuncts, trivial_outputs(node))
         case plan.GroupBy() if node.keys:
-            return _push_through(node, conjuncts, dict(zip(node.fields, node.keys, strict=False)))
+            keys = {
+                field: key for field, key in zip(node.fields, node.keys, strict=False) if not nodes.is_volatile(key)
+            }
+            return _push_through(node, conjuncts, keys)
         case plan.Apply():
             rest = tuple(conjunct for conjunct in conjuncts if node.result_field in nodes.referenced_fields(conjunct))
             pushed = replace(

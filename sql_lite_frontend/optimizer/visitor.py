@@ -23,15 +23,15 @@ def map_children(node: Any, rule: Rule) -> Any:
 
 
 def is_bound_by(expression: Expression, node: Any) -> bool:
-    """Return whether `expression` uses at least one field, and only fields of `node`."""
+    """Return whether `expression` uses at least one field, and only fields of `node`, and is not volatile."""
     used = nodes.referenced_fields(expression)
-    return bool(used) and all(each in node.fields for each in used)
+    return bool(used) and all(each in node.fields for each in used) and not nodes.is_volatile(expression)
 
 
 def equality_operands(conjunct: Expression) -> tuple[Any, ...]:
-    """Return the operands of an equality in both orders, or an empty tuple for any other expression."""
+    """Return the operands of an equality in both orders, or an empty tuple for a volatile one or another expression."""
     return (
         (conjunct.arguments, conjunct.arguments[::-1])
-        if isinstance(conjunct, Operation) and conjunct.name == "="
+        if isinstance(conjunct, Operation) and conjunct.name == "=" and not nodes.is_volatile(conjunct)
         else ()
     )

@@ -2,6 +2,7 @@
 
 plan.py                the plan node classes
 binder.py              name resolution and type checking of expressions
+binding/               the type rules of casts, operators and functions
 select.py              SELECT, VALUES and set operations
 subquery.py            subqueries in expressions, and the planning context
 dml.py                 INSERT, UPDATE and DELETE

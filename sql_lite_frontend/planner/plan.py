@@ -399,12 +399,14 @@ class PreparedPlan:
     """An optimized plan, with the names of its result columns.
 
     `init_plans` are evaluated first. `extra_params` is the number of internal parameters that follow the caller's.
+    `environment` is the position of the one that holds the `Environment`, if the plan reads the clock or is random.
     """
 
     root: Any
     columns: tuple[str, ...]
     init_plans: tuple[InitPlan, ...]
     extra_params: int
+    environment: int | None = None
 
     @property
     def is_write(self) -> bool:

@@ -42,12 +42,26 @@ class PlanContext:
     plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
     init_plans: list[plan.InitPlan] = field(default_factory=list)
     extra_params: int = 0
+    environment_parameter: Parameter | None = None
     _subquery_count: int = 0
+
+    def environment(self) -> Parameter:
+        """Return the internal parameter that holds the `Environment`, and allocate it on first use."""
+        if self.environment_parameter is None:
+            self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
+        return self.environment_parameter
 
     def new_parameter(self, field: Field, name: str) -> Parameter:
         """Allocate an internal parameter that holds a value of `field`."""
         self.extra_params += 1
-        return Parameter(len(self.param_types) + self.extra_params - 1, field.type, field.nullable, name, field.literal)
+        return Parameter(
+            len(self.param_types) + self.extra_params - 1,
+            field.type,
+            field.nullable,
+            name,
+            field.literal,
+            field.declared,
+        )
 
     def next_subquery_number(self) -> int:
         """Return the next number for labelling a subquery in EXPLAIN."""
@@ -97,7 +111,7 @@ class ClauseBinder:
         self._context = context
         self._scope = scope
         self._hook = hook
-        self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept)
+        self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept, context.environment)
         self.bind = self.binder.bind
         self.bind_condition = self.binder.bind_condition
         self.bound_subqueries: dict[int, Expression] = {}
@@ -156,7 +170,7 @@ class ClauseBinder:
 
 
 def _subquery_result(holder: Field | Parameter) -> Operation:
-    return Operation("answer", (holder,), holder.type, holder.nullable)
+    return Operation("answer", (holder,), holder.type, holder.nullable, declared=holder.declared)
 
 
 def _coerce_in_operands(test: Expression, root: Any, location: int) -> tuple[Expression, Any]:

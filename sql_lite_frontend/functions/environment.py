@@ -1,0 +1,27 @@
+"""The inputs of functions that do not depend on their arguments alone: the clock and a source of randomness.
+
+A plan is cached and shared, so it cannot hold these. Each execution passes an `Environment` as an internal parameter,
+which also keeps such calls out of constant folding. The simulator supplies its own sources and stays deterministic.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Environment:
+    """The environment of one execution of a statement. Times are seconds since the Unix epoch.
+
+    `transaction_time` is the same for all statements of a transaction. `clock` returns the present time, and
+    `random_bytes` returns the given number of random bytes.
+    """
+
+    transaction_time: float
+    statement_time: float
+    clock: Callable[[], float]
+    random_bytes: Callable[[int], bytes]
+
+
+def random_fraction(environment: Environment) -> float:
+    """Return a random number that is at least 0 and less than 1."""
+    return (int.from_bytes(environment.random_bytes(7)) >> 3) / (1 << 53)

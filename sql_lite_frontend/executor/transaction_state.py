@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.functions.environment import Environment, Sources
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -31,12 +32,20 @@ class TransactionState:
     statement, oldest first.
     """
 
-    def __init__(self, transaction: KvTransaction, autocommit: bool) -> None:
+    def __init__(self, transaction: KvTransaction, autocommit: bool, sources: Sources) -> None:
         self.transaction = transaction
         self.autocommit = autocommit
+        self._sources = sources
+        self._start_time = None if autocommit else sources.clock()
         self.pending = NO_WORK
         self.savepoints: list[Any] = []
         self._undo_actions: list[Callable[[], None]] = []
+
+    def environment(self) -> Environment:
+        """Return the clock and the randomness for a statement that starts now."""
+        environment = self._sources.environment(self._start_time)
+        self._start_time = environment.transaction_time
+        return environment
 
     def schedule(self, **work: Any) -> None:
         """Set fields of `pending`."""

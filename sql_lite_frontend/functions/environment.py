@@ -22,6 +22,19 @@ class Environment:
     random_bytes: Callable[[int], bytes]
 
 
+@dataclass(frozen=True, slots=True)
+class Sources:
+    """A clock in seconds since the Unix epoch, and a function that returns a given number of random bytes."""
+
+    clock: Callable[[], float]
+    random_bytes: Callable[[int], bytes]
+
+    def environment(self, transaction_time: float | None = None) -> Environment:
+        """Return the environment of a statement that starts now. By default, its transaction starts with it."""
+        now = self.clock()
+        return Environment(now if transaction_time is None else transaction_time, now, self.clock, self.random_bytes)
+
+
 def random_fraction(environment: Environment) -> float:
     """Return a random number that is at least 0 and less than 1."""
     return (int.from_bytes(environment.random_bytes(7)) >> 3) / (1 << 53)

@@ -2,6 +2,7 @@
 
 session.py       `SqlEngine` and `Session`: the entry points for statements, and transaction control
 resources.py     the database, clocks and caches that the sessions of an engine share
+sources.py       the system's and the simulator's clock and randomness for SQL functions
 planned.py       queries, INSERT, UPDATE and DELETE, and their cached plans
 utility.py       dispatch of schema changes, EXPLAIN and SHOW
 result.py        streaming results, and translation of key-value errors to SQL errors

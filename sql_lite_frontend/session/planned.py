@@ -45,7 +45,7 @@ def execute_planned(
             first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
             column_types=compiled.column_types,
         )
-    execution = yield from compiled.start(transaction, params)
+    execution = yield from compiled.start(transaction, params, state.environment)
     source = compiled.factory(execution)
     if compiled.writer is not None:
         write_result = yield from compiled.writer.execute(source, execution)
@@ -77,26 +77,28 @@ def execute_batches(
         plans.append((compiled, compiled.writer))
     if plans and plans[0][0].bulk_rows is not None:
         rows = (
-            each.bulk_rows(batch.param_rows) for (each, _), batch in zip(plans, batches, strict=True) if each.bulk_rows
+            each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
+            for (each, _), batch in zip(plans, batches, strict=True)
+            if each.bulk_rows
         )
         return (yield from plans[0][1].execute(InMemoryScan(rows), ExecutionContext(transaction, ()))).count
-    return (yield from state.atomically(_execute_each(plans, batches, transaction)))
+    return (yield from state.atomically(_execute_each(plans, batches, state)))
 
 
 def _execute_each(
-    plans: list[tuple[Executable, WriteExecutor]], batches: Sequence[ParameterBatch], transaction: KvTransaction
+    plans: list[tuple[Executable, WriteExecutor]], batches: Sequence[ParameterBatch], state: TransactionState
 ) -> Coro[int]:
     """Execute a write once per parameter row, or per batch for an upsert, and return the total row count."""
-    count = 0
+    count, transaction = 0, state.transaction
     for (each, writer), batch in zip(plans, batches, strict=True):
         if each.bulk_batches is not None:
-            for part in each.bulk_batches(batch.param_rows):
+            for part in each.bulk_batches(each.with_environment(batch.param_rows, state.environment)):
                 count += (
                     yield from writer.execute(InMemoryScan(iter((part,))), ExecutionContext(transaction, ()))
                 ).count
             continue
         for params in batch.param_rows:
-            execution = yield from each.start(transaction, params)
+            execution = yield from each.start(transaction, params, state.environment)
             count += (yield from writer.execute(each.factory(execution), execution)).count
     return count
 

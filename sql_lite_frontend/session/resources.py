@@ -8,6 +8,7 @@ from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.parser.parameters import CachedStatement, parameter_spec
 from argosy.sql.parser.parser import parse
+from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.txn.client.database import KvDatabase
 
@@ -16,7 +17,7 @@ class EngineResources:
     """The database, clocks and caches that the sessions of one engine share.
 
     `now` is the clock for EXPLAIN ANALYZE, in seconds. It defaults to the router's clock, which does not advance during
-    a step of the event loop.
+    a step of the event loop. `sources` serves `now()` and `random()`; a simulation replaces it.
     """
 
     def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
@@ -24,6 +25,7 @@ class EngineResources:
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
         self.schemas = SchemaCache()
         self.rng = router.rng
+        self.sources = SYSTEM_SOURCES
         self._statement_cache = StatementCache()
 
     def parse(self, text: str) -> CachedStatement:

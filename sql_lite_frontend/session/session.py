@@ -141,7 +141,7 @@ class Session:
         if self.transaction is not None:
             raise SqlError("25001", "a transaction is already open", hint="run COMMIT or ROLLBACK first")
         self.transaction = self._engine.database.begin()
-        self.state = TransactionState(self.transaction, autocommit=False)
+        self.state = TransactionState(self.transaction, autocommit=False, sources=self._engine.sources)
 
     def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
         """Run `body` in the open transaction, or else in a transaction of its own."""
@@ -158,10 +158,14 @@ class Session:
                 self.failed = True
                 raise
         if not writes:
-            return (yield from body(TransactionState(self._engine.database.begin(), autocommit=True)))
+            return (
+                yield from body(
+                    TransactionState(self._engine.database.begin(), autocommit=True, sources=self._engine.sources)
+                )
+            )
 
         def attempt(transaction: KvTransaction) -> Coro[tuple[T, PendingWork]]:
-            state = TransactionState(transaction, autocommit=True)
+            state = TransactionState(transaction, autocommit=True, sources=self._engine.sources)
             result = yield from body(state)
             return result, state.pending
 

@@ -73,7 +73,7 @@ def _explain_analyze(
     range_notes = yield from locate_scans(prepared, engine.database, params)
     profiler, started = Profiler(engine.now), engine.now()
     executable = compile_plan(prepared, profiler.instrument)
-    execution = yield from executable.start(state.transaction, params)
+    execution = yield from executable.start(state.transaction, params, state.environment)
     source = executable.factory(execution)
     if executable.writer is None:
         count = yield from count_rows(source)

@@ -19,6 +19,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session, SqlEngine
+from argosy.sql.session.sources import simulated_sources
 from argosy.sql.statements import index
 from argosy.sql.statements.table import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
@@ -278,6 +279,7 @@ class SqlWorkload(Workload):
         session = self._sessions.get(database)
         if session is None:
             engine = SqlEngine(database.router)
+            engine.sources = simulated_sources(database.router)
             engine.database = database.with_keyspace(SQL_SPACE)
             session = self._sessions[database] = engine.session()
         return session

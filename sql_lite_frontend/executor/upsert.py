@@ -22,7 +22,6 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, tuple_getter
-from argosy.sql.storage.key_encoding import index_prefix
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
@@ -97,7 +96,7 @@ class _ConflictTarget:
         self._decode_rows = compile_decoder(table.layout, table_fields(table), None)
         self._key_values = tuple_getter(index.entry_columns)
         self._encoder = None if index.is_primary else IndexEncoder(table, index)
-        self._prefix = index_prefix(table.id, index.id)
+        self._prefix = table.index_prefix(index)
         self._width, stored_columns = len(index.columns), table.stored_columns(index)
         fields = [
             Field("", table.columns[position].type, False, position=stored_columns.index(position))

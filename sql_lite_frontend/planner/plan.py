@@ -13,7 +13,6 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.storage.catalog import Check, Index, Table
-from argosy.sql.storage.key_encoding import index_prefix
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +180,7 @@ class Scan:
     @property
     def prefix(self) -> bytes:
         """The prefix of all keys of the index."""
-        return index_prefix(self.table.id, self.index.id)
+        return self.table.index_prefix(self.index)
 
     @property
     def is_point(self) -> bool:

@@ -33,16 +33,13 @@ from argosy.sql.parser import ast
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.statements.table import (
     ProgressCallback,
-    Rng,
     add_index,
-    mark_dropped,
     purge_dropped,
-    put_table,
-    unregister_index,
 )
 from argosy.sql.storage.catalog import Index, Schema, SchemaCache, Table
+from argosy.sql.storage.catalog_writes import Rng, mark_dropped, put_table, unregister_index
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, tuple_getter
-from argosy.sql.storage.key_encoding import backfill_key, index_prefix, prefix_end
+from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -83,7 +80,7 @@ def create_index(
     if table is None:
         raise SqlError("42P01", f"table {name} does not exist", statement.table.location, UNKNOWN_TABLE_HINT)
     existing = yield from schema.index(transaction, statement.index.name)
-    if existing is not None and existing[0] is table and _can_resume(table, existing[1], statement.index):
+    if existing is not None and existing[0].id == table.id and _can_resume(table, existing[1], statement.index):
         index, has_more = existing[1], True
     elif existing is not None and statement.if_not_exists:
         return None
@@ -127,7 +124,7 @@ def drop_index(statement: ast.DropIndex, schema: Schema, transaction: KvTransact
 
 def _drop_index(table: Table, index: Index, transaction: KvTransaction, rng: Rng) -> None:
     unregister_index(table, index, transaction)
-    mark_dropped(index_prefix(table.id, index.id), transaction)
+    mark_dropped(table.index_prefix(index), transaction)
     put_table(replace(table, indexes=tuple(each for each in table.indexes if each is not index)), transaction, rng)
 
 
@@ -197,7 +194,7 @@ def _read_batch(
     """Compute the entries of up to `limit` more rows. With `autocommit`, read only one page. Raises 23505 or 54000."""
     encoder, entry_values = IndexEncoder(table, index), tuple_getter(index.entry_columns)
     decode_rows = compile_decoder(table.layout, table_fields(table), None)
-    stored = yield from transaction.get(backfill_key(table.id, index.id))
+    stored = yield from transaction.get(backfill_key(table.storage_id, index.id))
     resume_key: bytes | None
     rows_done, resume_key = (0, table.prefix) if stored is None else decode_plain(stored)
     new_entries: dict[bytes, bytes | None] = {}
@@ -224,7 +221,7 @@ def _read_batch(
 
 def _write_batch(batch: BackfillBatch, table: Table, index: Index, transaction: KvTransaction, rng: Rng) -> None:
     transaction.write_many(batch.entries)
-    progress_key = backfill_key(table.id, index.id)
+    progress_key = backfill_key(table.storage_id, index.id)
     if batch.resume_key is not None:
         transaction.put(progress_key, encode_plain((batch.rows_done, batch.resume_key)))
         if index.building:

@@ -14,7 +14,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.statements.sql_text import create_statements
 from argosy.sql.storage.catalog import Schema, Table, all_tables
-from argosy.sql.storage.key_encoding import index_prefix, prefix_end, table_prefix
+from argosy.sql.storage.key_encoding import prefix_end, table_prefix
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Unavailable
 
@@ -69,7 +69,7 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
         return [(each.name,) for each in tables]
     start, end = MIN_KEY, MAX_KEY
     if table is not None:
-        start, end = SQL_SPACE + table_prefix(table.id), SQL_SPACE + prefix_end(table_prefix(table.id))
+        start, end = SQL_SPACE + table_prefix(table.storage_id), SQL_SPACE + prefix_end(table_prefix(table.storage_id))
     ranges = yield from _list_ranges(router, start, end)
     names = [pair for table in tables for pair in _prefix_names(table)]
     return [_range_row(each, names) for each in ranges]
@@ -113,8 +113,8 @@ def _range_row(status: RangeStatus, names: PrefixNames) -> tuple[Any, ...]:
 
 def _prefix_names(table: Table) -> PrefixNames:
     pairs = [(SQL_SPACE + table.prefix, table.name)]
-    pairs += [(SQL_SPACE + index_prefix(table.id, each.id), f"{table.name}.{each.name}") for each in table.indexes]
-    return [*pairs, (SQL_SPACE + table_prefix(table.id), table.name)]
+    pairs += [(SQL_SPACE + table.index_prefix(each), f"{table.name}.{each.name}") for each in table.indexes]
+    return [*pairs, (SQL_SPACE + table_prefix(table.storage_id), table.name)]
 
 
 def _format_key(key: bytes, names: PrefixNames) -> str:

@@ -16,16 +16,12 @@ from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.check_constraints import add_check
 from argosy.sql.planner.dml import coerce_to_column
-from argosy.sql.storage.catalog import Column, Index, Schema, Table, encode_table
+from argosy.sql.storage.catalog import Column, Index, Schema, Table
+from argosy.sql.storage.catalog_writes import Rng, allocate_id, delete_table, mark_dropped, put_table
 from argosy.sql.storage.key_encoding import (
     DROPPED_PREFIX,
-    NEXT_ID_KEY,
-    VERSION_KEY,
-    backfill_key,
-    dropped_key,
     index_key,
     prefix_end,
-    table_key,
     table_prefix,
 )
 from argosy.sql.storage.row_encoding import row_layout
@@ -33,12 +29,9 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
-FIRST_TABLE_ID = 16  # Lower ids are reserved for the catalog.
-ID_BYTES = 8
 # Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited.
 PURGE_BATCH_ROWS = 2_000
 
-Rng = Callable[[], float]
 ProgressCallback = Callable[[int, int | None], None]
 
 
@@ -55,12 +48,9 @@ def create_table(statement: ast.CreateTable, schema: Schema, transaction: KvTran
             "use CREATE TABLE IF NOT EXISTS to ignore an existing table",
         )
     columns, key = _build_columns(statement)
-    stored_id = yield from transaction.get(NEXT_ID_KEY)
-    table_id = FIRST_TABLE_ID if stored_id is None else int.from_bytes(stored_id, "big")
-    transaction.put(NEXT_ID_KEY, (table_id + 1).to_bytes(ID_BYTES, "big"))
-    table = Table(table_id, name, columns, key)
+    table = Table((yield from allocate_id(transaction)), name, columns, key)
     for each in statement.indexes:
-        table = yield from add_index(table, each, transaction)
+        table = yield from add_index(table, each, transaction, constraint=True)
     for check in statement.checks:
         table = add_check(table, check)
     put_table(table, transaction, rng)
@@ -79,14 +69,13 @@ def drop_table(statement: ast.DropTable, schema: Schema, transaction: KvTransact
             statement.table.location,
             "use DROP TABLE IF EXISTS to ignore a missing table",
         )
-    transaction.delete(table_key(name))
-    for each in table.indexes:
-        unregister_index(table, each, transaction)
-    mark_dropped(table_prefix(table.id), transaction)
-    _bump_catalog_version(transaction, rng)
+    delete_table(table, transaction, rng)
+    mark_dropped(table_prefix(table.storage_id), transaction)
 
 
-def add_index(table: Table, definition: ast.IndexDef, transaction: KvTransaction) -> Coro[Table]:
+def add_index(
+    table: Table, definition: ast.IndexDef, transaction: KvTransaction, constraint: bool = False
+) -> Coro[Table]:
     """Return `table` with the index added, naming it if necessary. Raises 42P07, 42703, 42701 or 54000."""
     if len(table.indexes) == INDEXES_MAX:
         raise SqlError("54000", f"a table can have at most {INDEXES_MAX} indexes", definition.location)
@@ -104,38 +93,8 @@ def add_index(table: Table, definition: ast.IndexDef, transaction: KvTransaction
         name = table.constraint_name(columns, "key", count)
         count += 1
     suffix_columns = tuple(position for position in table.primary_key if position not in columns)
-    index = Index(table.next_index_id, name, columns, suffix_columns, definition.unique)
+    index = Index(table.next_index_id, name, columns, suffix_columns, definition.unique, constraint=constraint)
     return replace(table, indexes=(*table.indexes, index), next_index_id=table.next_index_id + 1)
-
-
-def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
-    """Write a table's descriptor and index names, and change the catalog version."""
-    transaction.put(table_key(table.name), encode_table(table))
-    for each in table.indexes:
-        transaction.put(index_key(each.name), table.name.encode())
-    _bump_catalog_version(transaction, rng)
-
-
-def unregister_index(table: Table, index: Index, transaction: KvTransaction) -> None:
-    """Delete an index's name and any backfill progress from the catalog."""
-    transaction.delete(index_key(index.name))
-    if index.building:
-        transaction.delete(backfill_key(table.id, index.id))
-
-
-def mark_dropped(prefix: bytes, transaction: KvTransaction) -> None:
-    """Record that all keys with `prefix` are to be purged after the commit."""
-    transaction.put(dropped_key(prefix), prefix)
-
-
-def _bump_catalog_version(transaction: KvTransaction, rng: Rng) -> None:
-    """Write a new catalog version of 64 random bits.
-
-    Unlike a counter, a random version is not reused after a rollback, so descriptors and plans cached under a
-    rolled-back change are never mistaken for those of a later one.
-    """
-    value = int(rng() * 2**32) << 32 | int(rng() * 2**32)
-    transaction.put(VERSION_KEY, value.to_bytes(ID_BYTES, "big"))
 
 
 def _build_columns(statement: ast.CreateTable) -> tuple[tuple[Column, ...], tuple[int, ...]]:

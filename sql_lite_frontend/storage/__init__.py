@@ -1,8 +1,11 @@
 """The mapping of tables, indexes and the catalog to keys and values.
 
-catalog.py         table descriptors, the catalog version and the schema cache
-key_encoding.py    order-preserving key encoding and the layout of the SQL key space
-row_encoding.py    the format of row values
-row_decoder.py     generated functions that decode and filter stored rows
-index_entries.py   the keys and values of secondary index entries
+descriptors.py          the descriptors of tables, views and sequences
+descriptor_encoding.py  their stored form
+catalog.py              reads of the catalog, the catalog version and the schema cache
+catalog_writes.py       changes to the catalog
+key_encoding.py         order-preserving key encoding and the layout of the SQL key space
+row_encoding.py         the format of row values
+row_decoder.py          generated functions that decode and filter stored rows
+index_entries.py        the keys and values of secondary index entries
 """

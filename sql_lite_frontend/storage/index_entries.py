@@ -1,7 +1,7 @@
 """The keys and values of secondary index entries.
 
-    table id, index id, indexed columns                          in a unique index, if no indexed column is NULL
-    table id, index id, indexed columns, rest of primary key     otherwise, since rows can share the values
+    storage id, index id, indexed columns                        in a unique index, if no indexed column is NULL
+    storage id, index id, indexed columns, rest of primary key   otherwise, since rows can share the values
 
 In both cases the value is a row (sql_lite_frontend/storage/row_encoding.py) of the indexed columns and the rest of the
 primary key. Readers therefore never decode keys, and values such as NUMERICs come back exactly as they were written.
@@ -15,7 +15,7 @@ from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.key_encoding import encode_tuple, index_prefix
+from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
@@ -38,6 +38,8 @@ def tuple_getter(positions: Sequence[int]) -> Callable[[Row], Row]:
 
 def entry_layout(table: Table, index: Index) -> RowLayout:
     """Return the storage layout of an index's entry values."""
+    if index.is_primary:
+        return table.layout
     return row_layout(tuple(table.columns[position].type for position in table.stored_columns(index)))
 
 
@@ -62,7 +64,7 @@ class IndexEncoder:
     def __init__(self, table: Table, index: Index) -> None:
         self.index = index
         self._width = len(index.columns)
-        self.prefix = index_prefix(table.id, index.id)
+        self.prefix = table.index_prefix(index)
         self._layout = entry_layout(table, index)
 
     def key(self, values: Row) -> bytes:

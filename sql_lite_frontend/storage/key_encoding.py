@@ -3,13 +3,18 @@
 Keys sort in the order of their values, with NULL first. They live in `SQL_SPACE` (ranges/base/keys.py), so they never
 collide with keys of the key-value API.
 
-    table id, index id, value, value, …        a row (index 1) or an entry of a secondary index
+    storage id, index id, value, value, …      a row (index 1) or an entry of a secondary index
     0, 0                                       the catalog version, which every statement reads
     0, 1                                       the next table id
     0, 2, name                                 a table descriptor
     0, 3, prefix                               a dropped table or index whose data is not yet purged
     0, 4, name                                 the name of the table that an index belongs to
-    0, 5, table id, index id                   the progress of an index backfill
+    0, 5, storage id, index id                 the progress of an index backfill
+    0, 6, name                                 a view descriptor
+    0, 7, name                                 a sequence descriptor
+    0, 8, parent name, child name              the name of a table with a foreign key that references the parent
+    0, 9, storage id                           the lease of a transaction on storage that it has not published yet
+    0, 10, sequence id                         the counter of a sequence
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span. Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded text
@@ -140,3 +145,27 @@ def index_key(name: str) -> bytes:
 def backfill_key(table_id: int, index_id: int) -> bytes:
     """Return the key that stores the progress of an index backfill."""
     return index_prefix(CATALOG_TABLE_ID, 5) + index_prefix(table_id, index_id)
+
+
+VIEWS_PREFIX = index_prefix(CATALOG_TABLE_ID, 6)
+SEQUENCES_PREFIX = index_prefix(CATALOG_TABLE_ID, 7)
+
+
+def view_key(name: str) -> bytes:
+    """Return the key of a view's descriptor."""
+    return VIEWS_PREFIX + encode_value(name)
+
+
+def sequence_key(name: str) -> bytes:
+    """Return the key of a sequence's descriptor."""
+    return SEQUENCES_PREFIX + encode_value(name)
+
+
+def references_prefix(parent: str) -> bytes:
+    """Return the prefix of the keys that name the tables whose foreign keys reference `parent`."""
+    return index_prefix(CATALOG_TABLE_ID, 8) + encode_value(parent)
+
+
+def reference_key(parent: str, child: str) -> bytes:
+    """Return the key that records that a foreign key of `child` references `parent`."""
+    return references_prefix(parent) + encode_value(child)

@@ -6,29 +6,67 @@ format is defined in sql_lite_frontend/storage/row_encoding.py.
 
 import ast
 from collections.abc import Callable, Sequence
+from functools import cache
+from itertools import groupby
 from typing import Any
 
+from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
-from argosy.sql.expression.nodes import Expression, Field
-from argosy.sql.storage.row_encoding import ROW_FORMAT, VALUE_DECODERS, RowLayout
+from argosy.sql.expression.nodes import Constant, Expression, Field
+from argosy.sql.storage.row_encoding import FIRST_VERSION_BYTE, VALUE_DECODERS, RowLayout, row_layout
 
 VALUE_VAR, NULLS_VAR, HEADER_VAR, OUT_VAR = "value", "nulls", "head", "out"
 KeyValues = list[tuple[bytes, bytes]]
 RowDecoder = Callable[[KeyValues, Sequence[Any]], list[tuple[Any, ...]]]
 
 
-def null_bitmap(header: bytes) -> int:
+def null_bitmap(header: bytes, version_byte: int) -> int:
     """Return the NULL bitmap of a row header, with one bit per column."""
-    assert header[0] == ROW_FORMAT, f"row has format {header[0]}, which this version of Argosy cannot read"
+    assert header[0] == version_byte, f"row has format {header[0]}, which its table does not describe"
     return int.from_bytes(header[1:], "little")
 
 
 def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expression | None) -> RowDecoder:
     """Compile a function of (key-value pairs, params) that returns `fields` of each row that satisfies `condition`."""
+    if not layout.older:
+        return _compile_version(layout, 0, fields, condition)
+
+    @cache
+    def decoder(version_byte: int) -> RowDecoder:
+        return _compile_version(layout, version_byte - FIRST_VERSION_BYTE, fields, condition)
+
+    def decode(pairs: KeyValues, params: Sequence[Any]) -> list[tuple[Any, ...]]:
+        rows = []
+        for version_byte, run in groupby(pairs, lambda pair: pair[1][0]):
+            rows += decoder(version_byte)(list(run), params)
+        return rows
+
+    return decode
+
+
+def encode_constant(kind: Type, value: Any) -> bytes:
+    """Encode a value for a descriptor, as a one-column row. NULL is empty."""
+    return b"" if value is None else row_layout((kind,)).encode((value,))
+
+
+def decode_constant(kind: Type, stored: bytes) -> Any:
+    """Decode the result of `encode_constant`."""
+    if not stored:
+        return None
+    return compile_decoder(row_layout((kind,)), (Field("", kind, True, position=0),), None)([(b"", stored)], ())[0][0]
+
+
+def _compile_version(
+    current: RowLayout, version: int, fields: Sequence[Field], condition: Expression | None
+) -> RowDecoder:
+    """Compile the decoder for the rows of one layout version."""
+    older = current.older[version] if version < len(current.older) else None
+    layout = current if older is None else row_layout(older.types, current.older[:version])
+    sources = range(len(current.types)) if older is None else older.sources
     condition_fields = list(nodes.referenced_fields(condition))
     all_fields = condition_fields + [each for each in fields if each not in condition_fields]
-    positions = sorted({each.position for each in all_fields})
+    positions = sorted({sources[each.position] for each in all_fields} - {-1})
     struct, parts = layout.unpacker(positions)
     codegen = CodeGenerator({each: load(f"c{each.position}") for each in all_fields})
 
@@ -39,16 +77,18 @@ def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expre
         call(codegen.add_global(struct.unpack_from), load(VALUE_VAR)),
     )
     no_nulls = ast.Compare(load(HEADER_VAR), [ast.Eq()], [ast.Constant(layout.no_nulls_header)])
-    nulls = _assign(
-        NULLS_VAR, ast.IfExp(no_nulls, ast.Constant(0), call(codegen.add_global(null_bitmap), load(HEADER_VAR)))
-    )
+    bitmap = call(codegen.add_global(null_bitmap), load(HEADER_VAR), ast.Constant(layout.no_nulls_header[0]))
+    nulls = _assign(NULLS_VAR, ast.IfExp(no_nulls, ast.Constant(0), bitmap))
     body: list[ast.stmt] = [unpack, nulls]
 
     def read(columns: Sequence[Field]) -> None:
-        body.extend(
-            _assign(f"c{each.position}", _decode_column(codegen, layout, each, parts[each.position], names))
-            for each in columns
-        )
+        for each in columns:
+            source = sources[each.position]
+            if older is not None and source < 0:
+                code = codegen.value(Constant(decode_constant(each.type, older.missing[each.position]), each.type))
+            else:
+                code = _decode_column(codegen, layout, each, source, parts[source], names)
+            body.append(_assign(f"c{each.position}", code))
 
     read(condition_fields)
     if condition is not None:
@@ -57,6 +97,11 @@ def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expre
     read(all_fields[len(condition_fields) :])
     row_code = ast.Tuple([load(f"c{each.position}") for each in fields], ast.Load())
     body.append(ast.Expr(call("append", row_code)))
+    return _compile_loop(codegen, body)
+
+
+def _compile_loop(codegen: CodeGenerator, body: list[ast.stmt]) -> RowDecoder:
+    """Compile a function that runs `body` for each key-value pair and returns the rows that it appends."""
     target = ast.Tuple([ast.Name("key", ast.Store()), ast.Name(VALUE_VAR, ast.Store())], ast.Store())
     return codegen.compile_function(
         (ROWS_VAR, PARAMS_VAR),
@@ -74,11 +119,11 @@ def _assign(name: str, value: ast.expr) -> ast.Assign:
 
 
 def _decode_column(
-    codegen: CodeGenerator, layout: RowLayout, field: Field, part: tuple[int, int], names: dict[int, str]
+    codegen: CodeGenerator, layout: RowLayout, field: Field, position: int, part: tuple[int, int], names: dict[int, str]
 ) -> ast.expr:
     """Return code that computes a column's value from the unpacked parts of the row."""
     end, start = part
-    if layout.is_variable_width(field.position):
+    if layout.is_variable_width(position):
         data = ast.Constant(layout.data_offset)
         lower = data if start < 0 else ast.BinOp(data, ast.Add(), load(names[start]))
         upper = ast.BinOp(ast.Constant(layout.data_offset), ast.Add(), load(names[end]))
@@ -90,5 +135,5 @@ def _decode_column(
         code = call(codegen.add_global(decode), code)
     if not field.nullable:
         return code
-    bit = ast.BinOp(load(NULLS_VAR), ast.BitAnd(), ast.Constant(1 << field.position))
+    bit = ast.BinOp(load(NULLS_VAR), ast.BitAnd(), ast.Constant(1 << position))
     return ast.IfExp(bit, ast.Constant(None), code)

@@ -1,6 +1,6 @@
 """The format of row values, designed to be unpacked with a single `struct` call.
 
-    header       the format byte, and one bit per column that is set for NULL
+    header       1 + the layout version, and one bit per column that is set for NULL
     fixed part   per column: 8 bytes for INTEGER, REAL and TIMESTAMP, 4 for DATE, 1 for BOOLEAN,
                  and for other types the 4-byte end offset of the column's data
     data         the bytes of the TEXT, BLOB and NUMERIC columns, concatenated
@@ -8,18 +8,22 @@
 A reader unpacks the columns that it needs and skips the rest, so a row without NULLs costs one call and one comparison.
 Primary key columns are stored here too, and the key serves only for ordering. sql_lite_frontend/storage/row_decoder.py
 generates the readers.
+
+Adding or dropping a column starts a new layout version and leaves the stored rows as they are. Each row is read with
+the layout of its own version.
 """
 
 from collections.abc import Callable, Sequence
 from decimal import Decimal
 from functools import lru_cache
 from struct import Struct
-from typing import Any
+from typing import Any, NamedTuple
 
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import date_to_days, days_to_date, micros_to_timestamp, timestamp_to_micros
 
-ROW_FORMAT = 1
+FIRST_VERSION_BYTE = 1
+LAYOUT_VERSIONS_MAX = 32  # A table that would need more is rewritten.
 FIXED_WIDTH_CODES = {Type.INTEGER: "q", Type.REAL: "d", Type.TIMESTAMP: "q", Type.DATE: "i", Type.BOOLEAN: "?"}
 CODE_SIZES = {"q": 8, "d": 8, "i": 4, "?": 1, "I": 4}
 END_OFFSET_CODE = "I"
@@ -56,13 +60,27 @@ NULL_PLACEHOLDERS: dict[Type, Any] = {
 }
 
 
-class RowLayout:
-    """The storage layout for rows with given column types."""
+class OlderRows(NamedTuple):
+    """The description of the rows of an earlier layout version.
 
-    def __init__(self, types: Sequence[Type]) -> None:
+    For each current column, `sources` holds its position in those rows. If that is -1, the rows lack the column, and
+    `missing` holds its value as a one-column row, which is empty for NULL.
+    """
+
+    types: tuple[Type, ...]
+    sources: tuple[int, ...]
+    missing: tuple[bytes, ...]
+
+
+class RowLayout:
+    """The storage layout for rows with given column types. `older` describes each earlier version."""
+
+    def __init__(self, types: Sequence[Type], older: tuple[OlderRows, ...] = ()) -> None:
         self.types = tuple(types)
+        self.older = older
+        self._version_byte = bytes((FIRST_VERSION_BYTE + len(older),))
         self.header_size = 1 + (len(self.types) + 7) // 8
-        self.no_nulls_header = bytes((ROW_FORMAT,)) + bytes(self.header_size - 1)
+        self.no_nulls_header = self._version_byte + bytes(self.header_size - 1)
         self.codes = [FIXED_WIDTH_CODES.get(kind, END_OFFSET_CODE) for kind in self.types]
         self._struct = Struct(f"<{self.header_size}s" + "".join(self.codes))
         self.data_offset = self._struct.size
@@ -84,7 +102,7 @@ class RowLayout:
                 if value is None:
                     nulls |= 1 << position
                     parts[position] = NULL_PLACEHOLDERS[self.types[position]]
-            header = bytes((ROW_FORMAT,)) + nulls.to_bytes(self.header_size - 1, "little")
+            header = self._version_byte + nulls.to_bytes(self.header_size - 1, "little")
         for position, encoder in self._encoders:
             parts[position] = encoder(parts[position])
         data: list[bytes] = []
@@ -126,6 +144,6 @@ class RowLayout:
 
 
 @lru_cache(512)
-def row_layout(types: tuple[Type, ...]) -> RowLayout:
+def row_layout(types: tuple[Type, ...], older: tuple[OlderRows, ...] = ()) -> RowLayout:
     """Return the cached layout for these column types."""
-    return RowLayout(types)
+    return RowLayout(types, older)

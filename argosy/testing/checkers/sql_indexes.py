@@ -11,7 +11,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table, all_tables
 from argosy.sql.storage.index_entries import IndexEncoder, tuple_getter
-from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, DROPPED_PREFIX, index_prefix, prefix_end, table_prefix
+from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, DROPPED_PREFIX, prefix_end, table_prefix
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
@@ -30,7 +30,7 @@ def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
         rows = _with_prefix(stored, table.prefix)
         known += rows
         for index in table.indexes:
-            entries = _with_prefix(stored, index_prefix(table.id, index.id))
+            entries = _with_prefix(stored, table.index_prefix(index))
             error = _compare_index(table, index, rows, entries)
             if error:
                 return f"index {index.name}, which is {'being built' if index.building else 'ready'}, {error}"

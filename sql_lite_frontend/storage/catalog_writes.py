@@ -1,0 +1,86 @@
+"""Changes to the catalog. Each function that writes a descriptor also changes the catalog version."""
+
+from collections.abc import Callable
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.storage.descriptor_encoding import encode_descriptor, encode_table
+from argosy.sql.storage.descriptors import Index, Sequence, Table, View
+from argosy.sql.storage.key_encoding import (
+    NEXT_ID_KEY,
+    VERSION_KEY,
+    backfill_key,
+    dropped_key,
+    index_key,
+    reference_key,
+    sequence_key,
+    table_key,
+    view_key,
+)
+from argosy.txn.client.transaction import KvTransaction
+
+FIRST_TABLE_ID = 16  # Lower ids are reserved for the catalog.
+ID_BYTES = 8
+
+Rng = Callable[[], float]
+
+
+def allocate_id(transaction: KvTransaction) -> Coro[int]:
+    """Return an unused id for a table, a view or a sequence."""
+    stored = yield from transaction.get(NEXT_ID_KEY)
+    new_id = FIRST_TABLE_ID if stored is None else int.from_bytes(stored, "big")
+    transaction.put(NEXT_ID_KEY, (new_id + 1).to_bytes(ID_BYTES, "big"))
+    return new_id
+
+
+def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
+    """Write a table's descriptor, the names of its indexes and the references of its foreign keys."""
+    transaction.put(table_key(table.name), encode_table(table))
+    for each in table.indexes:
+        transaction.put(index_key(each.name), table.name.encode())
+    for key in table.foreign_keys:
+        transaction.put(reference_key(key.parent, table.name), table.name.encode())
+    bump_catalog_version(transaction, rng)
+
+
+def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
+    """Delete all that `put_table` wrote. The rows stay."""
+    transaction.delete(table_key(table.name))
+    for each in table.indexes:
+        unregister_index(table, each, transaction)
+    for key in table.foreign_keys:
+        transaction.delete(reference_key(key.parent, table.name))
+    bump_catalog_version(transaction, rng)
+
+
+def put_view(view: View, transaction: KvTransaction, rng: Rng) -> None:
+    """Write a view's descriptor."""
+    transaction.put(view_key(view.name), encode_descriptor(view))
+    bump_catalog_version(transaction, rng)
+
+
+def put_sequence(sequence: Sequence, transaction: KvTransaction, rng: Rng) -> None:
+    """Write a sequence's descriptor."""
+    transaction.put(sequence_key(sequence.name), encode_descriptor(sequence))
+    bump_catalog_version(transaction, rng)
+
+
+def unregister_index(table: Table, index: Index, transaction: KvTransaction) -> None:
+    """Delete an index's name and any backfill progress from the catalog."""
+    transaction.delete(index_key(index.name))
+    if index.building:
+        transaction.delete(backfill_key(table.storage_id, index.id))
+
+
+def mark_dropped(prefix: bytes, transaction: KvTransaction) -> None:
+    """Record that all keys with `prefix` are to be purged after the commit."""
+    transaction.put(dropped_key(prefix), prefix)
+
+
+def bump_catalog_version(transaction: KvTransaction, rng: Rng) -> None:
+    """Write a new catalog version of 64 random bits.
+
+    Unlike a counter, a random version is not reused after a rollback, so descriptors and plans cached under a
+    rolled-back change are never mistaken for those of a later one.
+    """
+    value = int(rng() * 2**32) << 32 | int(rng() * 2**32)
+    transaction.put(VERSION_KEY, value.to_bytes(ID_BYTES, "big"))

@@ -1,0 +1,324 @@
+"""The descriptors of tables, columns, indexes, constraints, views and sequences.
+
+A new field needs a default, and nothing else: descriptors are stored by field name, without the fields that have their
+default (sql_lite_frontend/storage/descriptor_encoding.py). A field's name is therefore part of the stored format.
+
+Expressions and queries are stored as SQL text, with the `dialect` that they are written in. The empty dialect is that
+of docs/sql.md.
+"""
+
+from collections.abc import Sequence as Items
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from argosy.sql.base.limits import NAME_BYTES_MAX
+from argosy.sql.base.types import Type
+from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, index_prefix
+from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
+
+# In `Index.columns`, the position of the index's first expression. It is above every column position.
+FIRST_EXPRESSION = 1 << 12
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A column descriptor.
+
+    - `default` is a constant default encoded as a one-column row, or empty. `default_text` is the source text of a
+      default that is computed for each row.
+    - `digits` is 0 unless the type is NUMERIC(p, s).
+    - `id` survives renames and is never reused within the table. The table assigns it if it is 0.
+    - `missing` is the column's value in rows that were written before it was added, encoded like `default`.
+    - A `hidden` column has no name in SQL. Hidden columns come after all others.
+    - `declared` is the type as declared, such as `CHAR(2)`. It is empty if `type`, `digits` and `scale` say everything.
+    - `sequence` names the sequence that the column owns, which is dropped with it. `identity` is empty, `serial`,
+      `always`, `by default` or `autoincrement`.
+    """
+
+    name: str
+    type: Type
+    not_null: bool
+    default: bytes = b""
+    digits: int = 0
+    scale: int = 0
+    id: int = 0
+    missing: bytes = b""
+    hidden: bool = False
+    declared: str = ""
+    default_text: str = ""
+    dialect: str = ""
+    identity: str = ""
+    sequence: str = ""
+    comment: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class IndexExpression:
+    """An indexed expression, with its source text and the type of its value."""
+
+    text: str
+    type: Type
+
+
+@dataclass(frozen=True, slots=True)
+class Index:
+    """An index descriptor. The primary key is also an index, whose entries are the rows (`Table.primary_index`).
+
+    - `id` is never reused within the table.
+    - `columns` holds the positions of the indexed columns, and `suffix_columns` those of the other primary key columns.
+      Position FIRST_EXPRESSION + n stands for `expressions[n]`.
+    - `unique` forbids two rows with equal values in `columns`, unless one of those values is NULL.
+    - `building` means that rows may lack entries, so the index is written but never read.
+    - `constraint` means that the index was declared as a UNIQUE constraint.
+    - `descending` holds the offsets in `columns` that were declared DESC. Entries are stored in ascending order anyway.
+    - `predicate` is the source text of a partial index's condition.
+    - `inputs` holds the positions of the columns that the expressions and the predicate use.
+    """
+
+    id: int
+    name: str
+    columns: tuple[int, ...]
+    suffix_columns: tuple[int, ...]
+    unique: bool
+    building: bool = False
+    constraint: bool = False
+    descending: tuple[int, ...] = ()
+    expressions: tuple[IndexExpression, ...] = ()
+    predicate: str = ""
+    inputs: tuple[int, ...] = ()
+    dialect: str = ""
+    comment: str = ""
+
+    @property
+    def entry_columns(self) -> tuple[int, ...]:
+        """The positions of the columns that order the entries. They include the whole primary key."""
+        return self.columns + self.suffix_columns
+
+    @property
+    def key_columns(self) -> tuple[int, ...]:
+        """The positions of the columns that are part of every entry's key, in key order."""
+        return self.columns if self.unique else self.entry_columns
+
+    @property
+    def source_columns(self) -> tuple[int, ...]:
+        """The positions of the table's columns that determine a row's entry."""
+        return tuple(dict.fromkeys(each for each in self.entry_columns + self.inputs if each < FIRST_EXPRESSION))
+
+    @property
+    def is_primary(self) -> bool:
+        """Whether this index is the primary key."""
+        return self.id == PRIMARY_INDEX_ID
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the index has an entry for every row, and indexes only columns."""
+        return not self.expressions and not self.predicate
+
+    def is_unique_prefix(self, count: int) -> bool:
+        """Return whether values for the first `count` columns identify at most one row."""
+        return self.unique and count == len(self.columns)
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """A CHECK constraint. `text` is the source text of its condition, in parentheses.
+
+    `validated` is false after ADD CONSTRAINT ... NOT VALID, when older rows may violate the constraint.
+    """
+
+    name: str
+    text: str
+    dialect: str = ""
+    validated: bool = True
+    comment: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKey:
+    """A foreign key. `column_ids` holds the ids of the referencing columns.
+
+    The `parent` table and its columns are given by name, because SQLite's scripts reference tables that they create
+    later. ALTER TABLE ... RENAME updates these names. Empty `parent_columns` means the parent's primary key.
+
+    An action is `no action`, `restrict`, `cascade`, `set null` or `set default`.
+    """
+
+    name: str
+    column_ids: tuple[int, ...]
+    parent: str
+    parent_columns: tuple[str, ...] = ()
+    on_delete: str = "no action"
+    on_update: str = "no action"
+    match_full: bool = False
+    deferrable: bool = False
+    initially_deferred: bool = False
+    validated: bool = True
+    comment: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class PastLayout:
+    """The ids and types of the columns that a table had before one was added or dropped."""
+
+    column_ids: tuple[int, ...]
+    types: tuple[Type, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A table descriptor.
+
+    - `id` identifies the table for its whole life. `storage_id` starts the keys of its rows and index entries. It
+      equals `id` until TRUNCATE or a rewrite replaces the storage.
+    - `primary_key` holds the positions of the key columns, in key order. `indexes` holds the secondary indexes.
+    - `past_layouts[n]` describes the rows of layout version n. New rows have version `len(past_layouts)`.
+    - `primary_key_name` is empty if the constraint has its default name.
+    """
+
+    id: int
+    name: str
+    columns: tuple[Column, ...]
+    primary_key: tuple[int, ...]
+    indexes: tuple[Index, ...] = ()
+    next_index_id: int = PRIMARY_INDEX_ID + 1
+    checks: tuple[Check, ...] = ()
+    storage_id: int = 0
+    next_column_id: int = 1
+    past_layouts: tuple[PastLayout, ...] = ()
+    primary_key_name: str = ""
+    foreign_keys: tuple[ForeignKey, ...] = ()
+    comment: str = ""
+
+    def __post_init__(self) -> None:
+        """Give the table its first storage id, and ids to the columns that have none."""
+        object.__setattr__(self, "storage_id", self.storage_id or self.id)
+        if not all(each.id for each in self.columns):
+            ids = iter(range(self.next_column_id, self.next_column_id + len(self.columns) + 1))
+            columns = tuple([each if each.id else replace(each, id=next(ids)) for each in self.columns])
+            object.__setattr__(self, "columns", columns)
+            object.__setattr__(self, "next_column_id", next(ids))
+
+    @property
+    def layout(self) -> RowLayout:
+        """The storage layout of the table's rows."""
+        types = tuple(each.type for each in self.columns)
+        if not self.past_layouts:
+            return row_layout(types)
+        missing = tuple(each.missing for each in self.columns)
+        older = []
+        for past in self.past_layouts:
+            positions = {column_id: position for position, column_id in enumerate(past.column_ids)}
+            older.append(OlderRows(past.types, tuple(positions.get(each.id, -1) for each in self.columns), missing))
+        return row_layout(types, tuple(older))
+
+    @property
+    def prefix(self) -> bytes:
+        """The key prefix of the table's rows."""
+        return index_prefix(self.storage_id, PRIMARY_INDEX_ID)
+
+    def index_prefix(self, index: Index) -> bytes:
+        """Return the key prefix of an index's entries."""
+        return index_prefix(self.storage_id, index.id)
+
+    @property
+    def visible_columns(self) -> tuple[Column, ...]:
+        """The columns that are not hidden. They have the same positions as in `columns`."""
+        return tuple(each for each in self.columns if not each.hidden)
+
+    @property
+    def has_hidden_key(self) -> bool:
+        """Whether the table was declared without a primary key."""
+        return self.columns[self.primary_key[0]].hidden
+
+    @property
+    def primary_key_constraint(self) -> str:
+        """The name of the primary key constraint, which is empty if the key is hidden."""
+        return "" if self.has_hidden_key else self.primary_key_name or self.constraint_name((), "pkey", 0)
+
+    @property
+    def constraint_names(self) -> list[str]:
+        """The names that a new constraint of the table cannot have."""
+        constraints: tuple[Index | Check | ForeignKey, ...] = (*self.indexes, *self.checks, *self.foreign_keys)
+        return [self.primary_key_constraint, *(each.name for each in constraints)]
+
+    @property
+    def primary_index(self) -> Index:
+        """The primary key as an index."""
+        return Index(PRIMARY_INDEX_ID, "", self.primary_key, (), unique=True)
+
+    @property
+    def unique_indexes(self) -> tuple[Index, ...]:
+        """The primary index and all unique secondary indexes."""
+        return (self.primary_index, *(each for each in self.indexes if each.unique))
+
+    @property
+    def readable_indexes(self) -> tuple[Index, ...]:
+        """The primary index and all plain secondary indexes that are fully built."""
+        return (self.primary_index, *(each for each in self.indexes if not each.building and each.is_plain))
+
+    def stored_columns(self, index: Index) -> tuple[int, ...]:
+        """Return the positions of the columns that an entry of `index` stores in its value, in order."""
+        return tuple(range(len(self.columns))) if index.is_primary else index.entry_columns
+
+    def positions_of(self, column_ids: Items[int]) -> tuple[int, ...]:
+        """Return the positions of the columns with these ids."""
+        ids = [each.id for each in self.columns]
+        return tuple(map(ids.index, column_ids))
+
+    def column_names(self, positions: Items[int]) -> str:
+        """Return the names of the columns at `positions`, separated by commas."""
+        return ", ".join(self.columns[position].name for position in positions)
+
+    def constraint_name(self, positions: Items[int], kind: str, count: int) -> str:
+        """Generate a name for an unnamed constraint. `count` is the number of earlier candidates that were taken."""
+        suffix = f"_{kind}{count or ''}"
+        parts = (self.columns[each].name if each < FIRST_EXPRESSION else "expr" for each in positions)
+        return "_".join((self.name, *parts)).encode()[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix
+
+
+class Reference(NamedTuple):
+    """A foreign key together with the table that declares it."""
+
+    child: Table
+    key: ForeignKey
+
+
+@dataclass(frozen=True, slots=True)
+class Dependency:
+    """A table or view that a view reads, with the names of the columns that it uses."""
+
+    name: str
+    columns: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """A view descriptor. `text` is the source text of its query, and `columns` describes the query's result."""
+
+    id: int
+    name: str
+    text: str
+    columns: tuple[Column, ...]
+    dependencies: tuple[Dependency, ...] = ()
+    dialect: str = ""
+    comment: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Sequence:
+    """A sequence descriptor. Its counter is a separate key, so that drawing a value does not change the catalog.
+
+    `owner_id` is the id of the table with the column that owns the sequence, or 0.
+    """
+
+    id: int
+    name: str
+    start: int = 1
+    increment: int = 1
+    minimum: int = 1
+    maximum: int = 2**63 - 1
+    cycle: bool = False
+    cache: int = 1
+    declared: str = ""
+    owner_id: int = 0
+    comment: str = ""

@@ -5,7 +5,7 @@ Strings are encoded as UTF-8. Size limits are checked later, in `txn/client/keys
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from argosy.txn.protocol.errors import BadType
+from argosy.txn.protocol.errors import BadInput, BadType
 
 BytesOrStr = bytes | str
 
@@ -39,6 +39,15 @@ def as_span(start: BytesOrStr, end: BytesOrStr | None, prefix: BytesOrStr | None
         prefix_end = prefix_end[:-1] + bytes((prefix_end[-1] + 1,))
         last = prefix_end if last is None else min(last, prefix_end)
     return max(first, prefix_bytes), last
+
+
+def as_delete_span(
+    start: BytesOrStr | None, end: BytesOrStr | None, prefix: BytesOrStr | None
+) -> tuple[bytes, bytes | None]:
+    """Return the bounds of `delete_range`. At least one is required, so that a forgotten argument deletes nothing."""
+    if start is None and end is None and prefix is None:
+        raise BadInput('delete_range needs start, end or prefix; to delete every key, pass prefix=""')
+    return as_span(b"" if start is None else start, end, prefix)
 
 
 # Total size of the keys and values in a chunk. Chunks are large because the pipeline drains after each one.

@@ -8,13 +8,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
-from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_rows
+from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span, chunk_rows
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
@@ -59,6 +60,13 @@ class AsyncKeyValueBase:
         """Return the value of `key`, or `default` if the key does not exist."""
         value = await self._runner.run(self._reader.get(as_bytes(key)))
         return default if value is None else value
+
+    async def get_versioned(self, key: BytesOrStr) -> tuple[bytes | None, int]:
+        """Return the value of `key` and its version, or (None, 0) if the key does not exist.
+
+        The version is the commit timestamp of the key's last write. It is -1 for a transaction's own write.
+        """
+        return await self._runner.run(self._reader.get_versioned(as_bytes(key)))
 
     async def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
@@ -142,6 +150,12 @@ class AsyncTransaction(AsyncKeyValueBase):
         """Delete `key` when the transaction commits. A missing key is not an error."""
         self._txn.delete(as_bytes(key))
 
+    async def delete_range(
+        self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
+    ) -> int:
+        """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
+        return await self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
+
 
 class AsyncDatabase(AsyncKeyValueBase):
     """An open database, which any number of tasks may share.
@@ -164,13 +178,58 @@ class AsyncDatabase(AsyncKeyValueBase):
     async def _write(self, key: bytes, value: bytes | None) -> None:
         await (self.delete(key) if value is None else self.put(key, value))
 
-    async def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Set `key` to `value`."""
-        await self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
+    async def put(self, key: BytesOrStr, value: BytesOrStr, *, if_version: int | None = None) -> int:
+        """Set `key` to `value`, and return the key's new version.
 
-    async def delete(self, key: BytesOrStr) -> None:
-        """Delete `key`. A missing key is not an error."""
-        await self._runner.run(self._core.delete(as_bytes(key)))
+        With `if_version`, raise `VersionMismatch` unless the key has that version. 0 means that it must not exist.
+        """
+        if if_version is None:
+            return await self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
+        return await self._runner.run(self._core.put_if(as_bytes(key), as_bytes(value), if_version))
+
+    async def delete(self, key: BytesOrStr, *, if_version: int | None = None) -> int:
+        """Delete `key`, and return the version of the deletion. A missing key is not an error.
+
+        With `if_version`, raise `VersionMismatch` unless the key has that version.
+        """
+        if if_version is None:
+            return await self._runner.run(self._core.delete(as_bytes(key)))
+        return await self._runner.run(self._core.put_if(as_bytes(key), None, if_version))
+
+    async def add(self, key: BytesOrStr, amount: int = 1) -> int:
+        """Add `amount` to the counter at `key`, and return its new value. Concurrent adds never conflict.
+
+        A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
+        """
+        return await self._runner.run(self._core.add(as_bytes(key), amount))
+
+    async def delete_range(
+        self,
+        start: BytesOrStr | None = None,
+        end: BytesOrStr | None = None,
+        *,
+        prefix: BytesOrStr | None = None,
+        progress: Callable[[int], None] | None = None,
+    ) -> int:
+        """Delete the keys that `scan` would yield, and return their number.
+
+        Any number of keys is deleted in batches, so the call is not atomic. After an exception, calling it again is
+        safe. `progress` is called after each batch with the number of keys deleted so far.
+        """
+        batches = BatchedDelete(self._core, *as_delete_span(start, end, prefix))
+        while not batches.done:
+            await self._runner.run(batches.step())
+            if progress is not None:
+                progress(batches.deleted)
+        return batches.deleted
+
+    async def outcome(self, ticket: bytes) -> int | None:
+        """Return the commit timestamp of the write that raised `OutcomeUnknown` with this `ticket`.
+
+        None means that the write never happened and never will. Either answer is final. Raises `Unavailable` if the
+        cluster still does not respond, and `HistoryCollected` once the retention period has passed.
+        """
+        return await self._runner.run(self._core.outcome(ticket))
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[AsyncTransaction]:
@@ -212,14 +271,15 @@ class AsyncDatabase(AsyncKeyValueBase):
         """Await `function(transaction, ...)`, commit the transaction, and return the function's result.
 
         If the transaction is aborted, the function runs again from the start, so it should have no side effects outside
-        the transaction. `OutcomeUnknown` and `Unavailable` are not retried.
+        the transaction. `Unavailable` is not retried. If the commit's outcome is unknown, it is looked up as by
+        `outcome`, so `OutcomeUnknown` is raised only if the cluster stays unreachable for a second timeout.
         """
         retries = RetryLoop(self._core)
         while True:
             attempt = retries.begin()
             try:
                 result = await function(AsyncTransaction(attempt, self._runner), *arguments, **named)
-                await self._runner.run(attempt.commit(find_conflict=True))
+                await self._runner.run(self._core.commit_resolving(attempt, find_conflict=True))
                 return result
             except Aborted as error:
                 pause = retries.backoff_or_raise(attempt, error)

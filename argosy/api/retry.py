@@ -1,11 +1,11 @@
 """Retry state for `Database.run` and `AsyncDatabase.run`.
 
 The retried code is the caller's own function, so the loop cannot be a coroutine like `KvDatabase.run`. Only `Aborted`
-is retried, never an unknown outcome.
+is retried, which includes an unknown outcome that turned out not to be a commit.
 """
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.txn.client.database import KvDatabase, backoff_seconds
+from argosy.txn.client.database import KvDatabase, backoff_seconds, followed_unknown_outcome
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
@@ -17,13 +17,14 @@ class RetryLoop:
     conflicts.
 
     The timeout starts at the first failure, for two reasons: even a very slow first attempt deserves a retry, and a
-    client's clock is not updated between operations.
+    client's clock is not updated between operations. It starts once more after an outage (rule U3).
     """
 
     def __init__(self, core: KvDatabase) -> None:
         self._core = core
         self._deadline = 0.0
         self._priority = self._failures = 0
+        self._extended = False
 
     def begin(self) -> KvTransaction:
         """Begin the next attempt."""
@@ -35,7 +36,9 @@ class RetryLoop:
         self._priority = attempt.priority
         self._failures += 1
         now = self._core.router.now()
-        if self._failures == 1:
+        if not self._extended and followed_unknown_outcome(error):
+            self._deadline, self._extended = now + self._core.timeout, True
+        elif self._failures == 1:
             self._deadline = now + self._core.timeout
         elif now >= self._deadline:
             raise error

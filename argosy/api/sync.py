@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from inspect import iscoroutine, isgeneratorfunction
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
-from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_rows
+from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span, chunk_rows
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
@@ -18,6 +18,7 @@ from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro, Send
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
@@ -55,11 +56,11 @@ class KeyValueBase:
         value = self._runner.run(self._reader.get(as_bytes(key)))
         return default if value is None else value
 
-    def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
+    def put(self, key: BytesOrStr, value: BytesOrStr) -> int | None:
         """Set `key` to `value`."""
         raise NotImplementedError
 
-    def delete(self, key: BytesOrStr) -> None:
+    def delete(self, key: BytesOrStr) -> int | None:
         """Delete `key`. A missing key is not an error."""
         raise NotImplementedError
 
@@ -70,6 +71,13 @@ class KeyValueBase:
     def _atomically(self, function: Callable[["Transaction"], T]) -> T:
         """Call `function` with this transaction, or on a database with a new one that is committed and retried."""
         raise NotImplementedError
+
+    def get_versioned(self, key: BytesOrStr) -> tuple[bytes | None, int]:
+        """Return the value of `key` and its version, or (None, 0) if the key does not exist.
+
+        The version is the commit timestamp of the key's last write. It is -1 for a transaction's own write.
+        """
+        return self._runner.run(self._reader.get_versioned(as_bytes(key)))
 
     def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
@@ -164,6 +172,12 @@ class Transaction(KeyValueBase):
         """Delete `key` when the transaction commits. A missing key is not an error."""
         self._txn.delete(as_bytes(key))
 
+    def delete_range(
+        self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
+    ) -> int:
+        """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
+        return self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
+
 
 class Database(KeyValueBase):
     """An open database, which any number of threads may share.
@@ -196,13 +210,58 @@ class Database(KeyValueBase):
     def _atomically(self, function: Callable[[Transaction], T]) -> T:
         return self.run(function)
 
-    def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Set `key` to `value`."""
-        self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
+    def put(self, key: BytesOrStr, value: BytesOrStr, *, if_version: int | None = None) -> int:
+        """Set `key` to `value`, and return the key's new version.
 
-    def delete(self, key: BytesOrStr) -> None:
-        """Delete `key`. A missing key is not an error."""
-        self._runner.run(self._core.delete(as_bytes(key)))
+        With `if_version`, raise `VersionMismatch` unless the key has that version. 0 means that it must not exist.
+        """
+        if if_version is None:
+            return self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
+        return self._runner.run(self._core.put_if(as_bytes(key), as_bytes(value), if_version))
+
+    def delete(self, key: BytesOrStr, *, if_version: int | None = None) -> int:
+        """Delete `key`, and return the version of the deletion. A missing key is not an error.
+
+        With `if_version`, raise `VersionMismatch` unless the key has that version.
+        """
+        if if_version is None:
+            return self._runner.run(self._core.delete(as_bytes(key)))
+        return self._runner.run(self._core.put_if(as_bytes(key), None, if_version))
+
+    def add(self, key: BytesOrStr, amount: int = 1) -> int:
+        """Add `amount` to the counter at `key`, and return its new value. Concurrent adds never conflict.
+
+        A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
+        """
+        return self._runner.run(self._core.add(as_bytes(key), amount))
+
+    def delete_range(
+        self,
+        start: BytesOrStr | None = None,
+        end: BytesOrStr | None = None,
+        *,
+        prefix: BytesOrStr | None = None,
+        progress: Callable[[int], None] | None = None,
+    ) -> int:
+        """Delete the keys that `scan` would yield, and return their number.
+
+        Any number of keys is deleted in batches, so the call is not atomic. After an exception, calling it again is
+        safe. `progress` is called after each batch with the number of keys deleted so far.
+        """
+        batches = BatchedDelete(self._core, *as_delete_span(start, end, prefix))
+        while not batches.done:
+            self._runner.run(batches.step())
+            if progress is not None:
+                progress(batches.deleted)
+        return batches.deleted
+
+    def outcome(self, ticket: bytes) -> int | None:
+        """Return the commit timestamp of the write that raised `OutcomeUnknown` with this `ticket`.
+
+        None means that the write never happened and never will. Either answer is final. Raises `Unavailable` if the
+        cluster still does not respond, and `HistoryCollected` once the retention period has passed.
+        """
+        return self._runner.run(self._core.outcome(ticket))
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
@@ -242,7 +301,8 @@ class Database(KeyValueBase):
         """Call `function(transaction, ...)`, commit the transaction, and return the function's result.
 
         If the transaction is aborted, the function runs again from the start, so it should have no side effects outside
-        the transaction. `OutcomeUnknown` and `Unavailable` are not retried.
+        the transaction. `Unavailable` is not retried. If the commit's outcome is unknown, it is looked up as by
+        `outcome`, so `OutcomeUnknown` is raised only if the cluster stays unreachable for a second timeout.
         """
         if isgeneratorfunction(function):
             raise TypeError(
@@ -259,7 +319,7 @@ class Database(KeyValueBase):
                         f"{function} is an async function; open the database with `async with` and use `await "
                         "db.run(...)`"
                     )
-                self._runner.run(attempt.commit(find_conflict=True))
+                self._runner.run(self._core.commit_resolving(attempt, find_conflict=True))
                 return result
             except Aborted as error:
                 pause = retries.backoff_or_raise(attempt, error)

@@ -79,6 +79,7 @@ def build_store(
     is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`.
     """
     router = Router(_initial_range_cache(identity, pd_members), rng, lambda: store.now)
+    router.cluster = identity.cluster
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     range_cache = router.range_cache
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)

@@ -29,6 +29,8 @@ CLIENT_TAGS: Final = frozenset(
         Tag.REFRESH,
         # Writes
         Tag.PUT,
+        Tag.CONDITIONAL_PUT,
+        Tag.ADD,
         Tag.ONE_PHASE_COMMIT,
         Tag.COMMIT_REQUEST,
         Tag.COMMIT_CHUNK,

@@ -81,6 +81,7 @@ class Router:
     - Every attempt is counted in its `SendResult` before it is sent.
     - `latest_ts` is the largest timestamp seen in any reply, and never decreases. Autocommit writes use it as their
       `created_ts` (rule C2a).
+    - `cluster` is the id of the cluster, which the router's owner sets as soon as it is known.
     - `nearest_node` returns the nearest of the given nodes, or 0 if it is not among them. The router's owner may set
       it.
     - After one timeout, a node is forgotten as the leader of all groups. It is tried last until it answers or
@@ -91,6 +92,7 @@ class Router:
         "_backoff",
         "_latest_ts_at",
         "_unresponsive_until",
+        "cluster",
         "latest_ts",
         "nearest_node",
         "now",
@@ -103,6 +105,7 @@ class Router:
         self.rng = rng
         self.now = now
         self._backoff = Backoff(rng, now)
+        self.cluster = b""
         self.latest_ts = 0
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last

@@ -1,6 +1,9 @@
 """The client side of transactions, written as I/O-free coroutines that run in clients and on nodes.
 
 - `database`: `KvDatabase`, with autocommit operations, snapshots, retries and bulk loading.
+- `autocommit`: the retries of single-key writes, conditional puts and adds.
+- `outcome`: the lookup of an unknown outcome from its ticket.
+- `range_delete`: deletion of a span, in one transaction or in batches.
 - `transaction`: `KvTransaction`, the operations of one attempt on one keyspace.
 - `txn_state`: an attempt's timestamps, read set and write buffer, and the queries that read its snapshot.
 - `savepoint`: the undo log of the write buffer.

@@ -81,6 +81,7 @@ class Client:
         self.coroutines = CoroutineRunner(self._send)
         self.range_cache = RangeCache()
         self.router = Router(self.range_cache, rng, lambda: self.coroutines.now)
+        self.router.cluster = cluster
         self.router.nearest_node = self._nearest_node
         self._seeds = tuple(seeds)
         self._next_seed = 0
@@ -256,7 +257,7 @@ class Client:
 
     def _on_connected(self, event: Connected, effects: Effects) -> None:
         hello, conn_id = event.hello, event.conn_id
-        self.cluster = self.cluster or hello.cluster
+        self.cluster = self.router.cluster = self.cluster or hello.cluster
         if hello.cluster != self.cluster:
             effects.disconnects.append(conn_id)
             return

@@ -48,6 +48,7 @@ from argosy.txn.protocol.replies import (
     TxnAborted,
     TxnStatusResponse,
 )
+from argosy.txn.protocol.ticket import Ticket
 from argosy.txn.requests.read import CheckTxnStatus, QueryIntent
 from argosy.txn.requests.resolve import RollbackKey
 from argosy.txn.requests.write import OnePhaseCommit
@@ -143,6 +144,9 @@ class TxnCommitter:
                 txn_id, commit_ts = yield from self._commit_one_phase(commit_set, txn_id, deadline)
             if not commit_ts:
                 commit_ts = yield from self._commit_two_phase(commit_set, txn_id, deadline)
+        except OutcomeUnknown as error:
+            error.ticket = Ticket(self._router.cluster, txn_id, commit_set.writes[0][0], commit_set.start_ts).pack()
+            raise
         finally:
             self.in_flight -= 1
         self._router.observe_timestamp(commit_ts)

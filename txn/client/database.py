@@ -12,18 +12,19 @@ from typing import Any, TypeVar, cast
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
-from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.committer import TxnCommitter, TxnIdGenerator, read_error, write_error
+from argosy.txn.client.autocommit import AutocommitWriter, check_amount, check_version
+from argosy.txn.client.committer import TxnCommitter, TxnIdGenerator, read_error
 from argosy.txn.client.keyspace import Keyspace, check_value
+from argosy.txn.client.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.replica_selector import ReplicaSelector
 from argosy.txn.client.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.client.txn_state import SendQuery, TxnState
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, Unavailable
-from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, StartTsTooOld, TxnAborted
+from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
 
@@ -39,6 +40,11 @@ T = TypeVar("T")
 def backoff_seconds(failures: int, rng: Callable[[], float]) -> float:
     """Return the delay before a retry: exponential in `failures`, capped, and with jitter."""
     return min(BACKOFF_SECONDS_MAX, BACKOFF_SECONDS_MIN * 2.0 ** min(failures, 16)) * (0.5 + rng())
+
+
+def followed_unknown_outcome(error: Aborted) -> bool:
+    """Return whether an outage caused the abort. It used up the timeout, which a retry loop then restarts once."""
+    return isinstance(error.__cause__, OutcomeUnknown)
 
 
 @mypyc_attr(serializable=True)  # Lets `with_keyspace` copy a compiled instance.
@@ -61,6 +67,7 @@ class KvDatabase:
         self.timeout = timeout
         self._txn_ids = TxnIdGenerator(router.rng)
         self._committer = TxnCommitter(router, self._txn_ids)
+        self._writer = AutocommitWriter(router, self._txn_ids, self._committer)
         self._nearest = nearest
         self._call_nearest: SendQuery = ReplicaSelector(router, stale_read=False).call
         self._call_stale: SendQuery = ReplicaSelector(router, stale_read=True).call
@@ -208,36 +215,28 @@ class KvDatabase:
 
     def _put_with_retry(self, message: Put, result: SendResult) -> Coro[int]:
         """Send an autocommit put with retries (rule C2a), after the fast path failed or did not apply."""
-        router, contended = self.router, False
-        deadline = router.now() + self.timeout
-        while True:
-            result = yield from router.call(message.key, message, deadline - router.now(), result=result)
-            match result.reply:
-                case Committed(commit_ts):
-                    router.observe_timestamp(commit_ts)
-                    return commit_ts
-                case TxnAborted():
-                    raise Aborted("the write was rolled back and not applied; retry it")
-                case StartTsTooOld(ts):
-                    # The id is below the GC bound (rule F4). Replace it only once no attempt with it can still be
-                    # applied.
-                    committed_ts = (
-                        (yield from self._committer.rollback_key(message.key, message.txn_id, message.created_ts))
-                        if result.ambiguous
-                        else 0
-                    )
-                    if committed_ts:
-                        return committed_ts
-                    router.observe_timestamp(ts)
-                    message, result = (
-                        Put(self._txn_ids.next(), router.latest_ts, message.key, message.value),
-                        SendResult(),
-                    )
-                case None | DiskFull():
-                    raise write_error(result, contended, message.key)
-                case _:
-                    # Locked and TimestampPushed changed nothing, so resend the same message (rule F1).
-                    contended = True
+        reply: Committed = yield from self._writer.send_with_retry(message, result, self.timeout)
+        return reply.commit_ts
+
+    def put_if(self, key: bytes, value: bytes | None, version: object) -> Coro[int]:
+        """Write a key, or delete it if `value` is None, provided that it has `version`. Version 0 means absent.
+
+        Returns the commit timestamp. Raises VersionMismatch, and otherwise like `run`.
+        """
+        if value is not None:
+            check_value(value)
+        return self._writer.put_if(self.keyspace.range_key(key), value, check_version(version), self.timeout)
+
+    def add(self, key: bytes, amount: object = 1) -> Coro[int]:
+        """Add to a counter and return its new value. Raises NotACounter, and otherwise like `run`."""
+        return self._writer.add(self.keyspace.range_key(key), check_amount(amount), self.timeout)
+
+    def outcome(self, ticket: object) -> Coro[int | None]:
+        """Return the commit timestamp of the write that a ticket names, or None if it never happened and never will.
+
+        Raises BadInput, Unavailable or HistoryCollected.
+        """
+        return find_outcome(self.router, ticket, self.timeout)
 
     # -- Multi-key operations ----------------------------------------------------------------------------------------
 
@@ -276,20 +275,43 @@ class KvDatabase:
         """Return the number of keys with start <= key < end, in one snapshot. An `end` of None is unbounded."""
         return self.begin().count(start, end)
 
+    def commit_resolving(self, transaction: KvTransaction, find_conflict: bool = False) -> Coro[int]:
+        """Commit, and spend up to one more timeout on looking up an unknown outcome (rule U3).
+
+        Raises like `KvTransaction.commit`. If the lookup shows that nothing was written, the error is an Aborted for
+        which `followed_unknown_outcome` is true.
+        """
+        try:
+            return (yield from transaction.commit(find_conflict))
+        except OutcomeUnknown as error:
+            unknown = error
+        commit_ts = yield from resolve_unknown(self.router, unknown, self.timeout)
+        if commit_ts is None:
+            aborted = Aborted("transaction aborted because its commit timed out; retry the transaction")
+            aborted.__cause__ = unknown
+            raise aborted
+        transaction.record_commit(commit_ts)
+        return commit_ts
+
     def run(self, body: Callable[[KvTransaction], Coro[T]], timeout: float | None = None) -> Coro[T]:
-        """Run `body` in a transaction and commit. Only Aborted is retried, with the original priority."""
-        router = self.router
-        deadline = router.now() + (self.timeout if timeout is None else timeout)
+        """Run `body` in a transaction and commit. Aborted is retried, with the original priority.
+
+        OutcomeUnknown is raised only if the outcome cannot be looked up either (rule U3).
+        """
+        router, seconds = self.router, self.timeout if timeout is None else timeout
+        deadline, extended = router.now() + seconds, False
         priority = failures = 0
         while True:
             transaction = self.begin(priority)
             try:
                 result = yield from body(transaction)
-                yield from transaction.commit()
+                yield from self.commit_resolving(transaction)
                 return result
-            except Aborted:
+            except Aborted as error:
                 transaction.rollback()
-                if router.now() >= deadline:
+                if not extended and followed_unknown_outcome(error):
+                    deadline, extended = router.now() + seconds, True
+                elif router.now() >= deadline:
                     raise
             priority, failures = transaction.priority, failures + 1
             yield Sleep(backoff_seconds(failures, router.rng))

@@ -363,3 +363,7 @@ class KvTransaction:
         commit = self._committer.commit_fresh if state.fresh_commit else self._committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
+
+    def record_commit(self, commit_ts: int) -> None:
+        """Set `timestamp` after a commit whose outcome was unknown has turned out to be a success."""
+        self._state.timestamp = commit_ts

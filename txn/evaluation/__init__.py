@@ -5,5 +5,6 @@ modules that define msgspec structs.
 
 - `read`: point reads and scans.
 - `put`: autocommit puts.
+- `conditional`: conditional puts and adds.
 - `intents`: prewrites, waiting for intents, and intent resolution.
 """

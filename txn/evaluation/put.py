@@ -49,7 +49,7 @@ def apply_put(
     request_ts: int,
 ) -> ApplyResult:
     """Apply a put that has its own log entry."""
-    outcome = _evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, None)
+    outcome = evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, None)
     return (
         ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))
         if isinstance(outcome, int)
@@ -66,13 +66,13 @@ def apply_puts(
     values: Sequence[bytes | None],
 ) -> ApplyResult:
     """Apply a batch of puts independently. The reply lists each one's commit_ts, 0 if it is too old, or its error."""
-    writers = _prefetch_writers(machine, created_timestamps, keys)
+    writers = prefetch_writers(machine, created_timestamps, keys)
     replies: list[Any] = []
     waits: dict[int, Wait] = {}
     for key, value, created_ts, commit_ts in zip(keys, values, created_timestamps, key_commit_ts, strict=True):
         index = len(replies)
         txn_id = txn_ids[index * TXN_ID_BYTES : (index + 1) * TXN_ID_BYTES]
-        outcome = _evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, writers.get(key))
+        outcome = evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, writers.get(key))
         if isinstance(outcome, int):
             replies.append(outcome)
         else:
@@ -82,7 +82,7 @@ def apply_puts(
     return ApplyResult(replies, batch_waits=waits)
 
 
-def _prefetch_writers(
+def prefetch_writers(
     machine: RangeStateMachine, created_timestamps: Sequence[int], keys: Sequence[bytes]
 ) -> dict[bytes, dict[bytes, int]]:
     """Look up the recent writers of each key that occurs more than once in the batch.
@@ -98,7 +98,7 @@ def _prefetch_writers(
     return {key: machine.mvcc.writers_since(encode_key(key), max(min_ts, machine.min_start_ts)) for key in repeated}
 
 
-def _evaluate_put(
+def evaluate_put(
     machine: RangeStateMachine,
     txn_id: bytes,
     created_ts: int,
@@ -106,10 +106,12 @@ def _evaluate_put(
     value: bytes | None,
     commit_ts: int,
     writers: dict[bytes, int] | None,
+    refusal: Any = None,
 ) -> int | ApplyResult:
     """Check and apply one put, in the order of rule C2. Returns its commit_ts, 0 if it is too old, or an error.
 
     `writers`, if given, maps the ids of all transactions that wrote the key since `created_ts` to their timestamps.
+    `refusal`, if given, is the reply that replaces the write once all other checks have passed (rule K2).
     """
     if created_ts <= machine.min_start_ts and machine.min_start_ts:
         return 0
@@ -127,6 +129,8 @@ def _evaluate_put(
         return locked_result(machine, decode_intent(key, row))
     if latest_ts >= commit_ts:
         return ApplyResult(TimestampPushed())
+    if refusal is not None:
+        return ApplyResult(refusal)
     mvcc.put_version(prefix, commit_ts, txn_id, value)
     if writers is not None:
         writers[txn_id] = commit_ts

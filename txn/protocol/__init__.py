@@ -3,6 +3,7 @@
 - `commit_request`: the requests that a client sends to a coordinator.
 - `replies`: the replies of the commit protocol.
 - `errors`: the exceptions that applications see.
+- `ticket`: the identity of a write whose outcome is unknown.
 - `config`: limits, timeouts and the retention period.
 - `validation`: checks on the fields of incoming messages.
 - `reclaiming`: the writes that a full disk must still accept.

@@ -70,6 +70,7 @@ class ConditionFailed(Message, frozen=True, tag=Tag.CONDITION_FAILED):
     read_ts: int
     value: bytes | None
     version: int
+    holds_rows: ClassVar[bool] = True
 
 
 class Added(Message, frozen=True, tag=Tag.ADDED):

@@ -9,6 +9,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `versioned`: reads that also return versions.
 - `follower_read`: reads that any replica may serve.
 - `put`: autocommit puts and deletes.
+- `conditional`: conditional puts and adds.
 - `write`: one-phase commits and prewrites.
 - `resolve`: rollback records, transaction records and intent resolution.
 - `gc`: the steps of garbage collection.

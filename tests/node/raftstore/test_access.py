@@ -54,7 +54,7 @@ CLIENT_REQUESTS = {
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
     *("VerifyRows", "CompareReplicas"),
-    *("VersionedRead", "FollowerVersionedRead", "Refresh"),
+    *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
 }
 NODE_REQUESTS = {
     *(

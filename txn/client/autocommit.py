@@ -1,0 +1,178 @@
+"""The client side of autocommit writes: puts, conditional puts and adds (rules C2a and K2 to K4)."""
+
+from collections.abc import Callable
+from operator import index
+from typing import Any
+
+from argosy.node.base.coroutine import Coro, Send
+from argosy.node.protocol.disk_messages import DiskFull
+from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.client.committer import TxnCommitter, TxnIdGenerator, write_error
+from argosy.txn.client.outcome import resolve_unknown
+from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, parse_counter
+from argosy.txn.protocol.errors import (
+    NO_TIMESTAMP_MESSAGE,
+    Aborted,
+    BadInput,
+    BadType,
+    NotACounter,
+    OutcomeUnknown,
+    Unavailable,
+    VersionMismatch,
+)
+from argosy.txn.protocol.replies import Added, Committed, ConditionFailed, ReadResponse, StartTsTooOld, TxnAborted
+from argosy.txn.protocol.ticket import Ticket
+from argosy.txn.requests.conditional import Add, ConditionalPut
+from argosy.txn.requests.read import ReadRequest
+
+# A write is sent under a second id if the first had an unknown outcome and turned out not to be applied (rule U3).
+CONDITIONAL_TRIES = 2
+_FINAL_REPLIES = (Committed, Added, ConditionFailed)
+
+
+class AutocommitWriter:
+    """A sender of single-key writes. Keys are range keys.
+
+    A write gets a new transaction id only when no attempt with the old one can still be applied.
+    """
+
+    def __init__(self, router: Router, txn_ids: TxnIdGenerator, committer: TxnCommitter) -> None:
+        self._router = router
+        self._txn_ids = txn_ids
+        self._committer = committer
+
+    def put_if(self, key: bytes, value: bytes | None, version: int, timeout: float) -> Coro[int]:
+        """Write or delete a key if it has `version`, and return the commit timestamp. Raises VersionMismatch."""
+        reply = yield from self._write(lambda txn_id, ts: ConditionalPut(txn_id, ts, key, value, version), timeout)
+        if type(reply) is ConditionFailed:
+            raise VersionMismatch(reply.value, reply.version)
+        return int(reply.commit_ts)
+
+    def add(self, key: bytes, amount: int, timeout: float) -> Coro[int]:
+        """Add to a counter and return its new value. Raises NotACounter."""
+        reply = yield from self._write(lambda txn_id, ts: Add(txn_id, ts, key, amount), timeout)
+        if type(reply) is not ConditionFailed:
+            return int(reply.total)
+        current = parse_counter(reply.value)
+        if current is None:
+            raise NotACounter(
+                f"cannot add to key {key[1:]!r}: its value, which starts with {reply.value!r}, is not a signed 64-bit "
+                "integer in decimal; nothing was written"
+            )
+        raise NotACounter(f"cannot add {amount} to key {key[1:]!r}: {current + amount} does not fit in 64 bits")
+
+    def _write(self, make_message: Callable[[bytes, int], Any], timeout: float) -> Coro[Any]:
+        """Send a conditional put or an add, and look up its outcome if that is unknown. Returns the final reply."""
+        router = self._router
+        for _ in range(CONDITIONAL_TRIES):
+            if router.is_timestamp_stale and (yield from router.get_timestamps(1, timeout)) is None:
+                raise Unavailable(NO_TIMESTAMP_MESSAGE)
+            message = make_message(self._txn_ids.next(), router.latest_ts)
+            try:
+                return (yield from self._send(message, timeout))
+            except OutcomeUnknown as error:
+                unknown = error
+            commit_ts = yield from resolve_unknown(router, unknown, timeout)
+            if commit_ts is not None:
+                reply = yield from self._rebuild_reply(message, commit_ts, timeout)
+                if reply is None:
+                    raise unknown
+                return reply
+        raise Aborted("the write timed out and was rolled back; retry it")
+
+    def _send(self, message: Any, timeout: float) -> Coro[Any]:
+        """Try the cached leader with a single Send, and fall back to `send_with_retry`."""
+        router, result = self._router, SendResult()
+        descriptor = router.range_cache.find(message.key)
+        node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
+        if descriptor is not None and node is not None:
+            reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
+            if type(reply) in _FINAL_REPLIES:
+                self._observe(reply)
+                return reply
+            router.record_failure(descriptor, node, reply)
+            result = SendResult(ambiguous=int(reply is None), range_version=descriptor.range_version)
+        return (yield from self.send_with_retry(message, result, timeout))
+
+    def send_with_retry(self, message: Any, result: SendResult, timeout: float) -> Coro[Any]:
+        """Send an autocommit write until it has a final reply: Committed, Added or ConditionFailed.
+
+        `result` counts the attempts that the caller has made. Raises Aborted, OutcomeUnknown or Unavailable.
+        """
+        router = self._router
+        deadline = router.now() + timeout
+        while True:
+            try:
+                reply = yield from self._send_with_one_id(message, result, deadline, timeout)
+            except OutcomeUnknown as error:
+                error.ticket = Ticket(router.cluster, message.txn_id, message.key, message.created_ts).pack()
+                raise
+            if type(reply) is not StartTsTooOld:
+                self._observe(reply)
+                return reply
+            # The id is below the GC bound (rule F4).
+            router.observe_timestamp(reply.request_ts)
+            message, result = message.replace(txn_id=self._txn_ids.next(), created_ts=router.latest_ts), SendResult()
+
+    def _send_with_one_id(self, message: Any, result: SendResult, deadline: float, timeout: float) -> Coro[Any]:
+        """Return a final reply or StartTsTooOld. After either, no attempt can change the data any more."""
+        router, contended = self._router, False
+        while True:
+            result = yield from router.call(message.key, message, deadline - router.now(), result=result)
+            match result.reply:
+                case Committed() | Added():
+                    return result.reply
+                case ConditionFailed() | StartTsTooOld():
+                    # An unanswered attempt may have been applied, or could still be (rules F3 and K3).
+                    if result.ambiguous:
+                        return (yield from self._roll_back(message, timeout)) or result.reply
+                    return result.reply
+                case TxnAborted():
+                    raise Aborted("the write was rolled back and not applied; retry it")
+                case None | DiskFull():
+                    raise write_error(result, contended, message.key)
+                case _:
+                    # Locked and TimestampPushed changed nothing, so resend the same message (rule F1).
+                    contended = True
+
+    def _roll_back(self, message: Any, timeout: float) -> Coro[Any]:
+        """Prevent all late attempts and return None, or return the reply of the attempt that was applied."""
+        commit_ts = yield from self._committer.rollback_key(message.key, message.txn_id, message.created_ts)
+        if not commit_ts:
+            return None
+        reply = yield from self._rebuild_reply(message, commit_ts, timeout)
+        if reply is None:
+            raise OutcomeUnknown("the add was applied, but the counter's new value could not be read")
+        return reply
+
+    def _rebuild_reply(self, message: Any, commit_ts: int, timeout: float) -> Coro[Any]:
+        """Return the lost reply to a write that committed, or None if an add's total cannot be read."""
+        if type(message) is not Add:
+            return Committed(commit_ts)
+        reply = (yield from self._router.call(message.key, ReadRequest((message.key,), commit_ts), timeout)).reply
+        return Added(commit_ts, int(reply.values[0] or 0)) if type(reply) is ReadResponse else None
+
+    def _observe(self, reply: Any) -> None:
+        self._router.observe_timestamp(reply.read_ts if type(reply) is ConditionFailed else reply.commit_ts)
+
+
+def check_version(version: object) -> int:
+    """Return an expected version as an int. Raises BadInput."""
+    number = _as_integer(version, "a version")
+    if not 0 <= number <= COUNTER_MAX:
+        raise BadInput(f"{number} is not a version; pass one that get_versioned or put returned, or 0 for a new key")
+    return number
+
+
+def check_amount(amount: object) -> int:
+    """Return the amount of an add as an int. Raises BadInput."""
+    number = _as_integer(amount, "the amount to add")
+    if not COUNTER_MIN <= number <= COUNTER_MAX:
+        raise BadInput("the amount to add must fit in a signed 64-bit integer")
+    return number
+
+
+def _as_integer(value: Any, name: str) -> int:
+    if type(value) is bool or not hasattr(value, "__index__"):
+        raise BadType(f"{name} must be an integer, not {type(value).__name__}")
+    return int(index(value))

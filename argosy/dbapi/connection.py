@@ -24,6 +24,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
+from argosy.sql.statements.settings import concerns_connection
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -231,8 +232,9 @@ class Connection:
         return []
 
     def _begin(self, operation: str) -> None:
-        """Begin a transaction, unless the statement is itself BEGIN, COMMIT or ROLLBACK."""
-        if not isinstance(self._engine.parse(operation).statement, ast.TransactionStmt):
+        """Begin a transaction, unless the statement is itself BEGIN, COMMIT or ROLLBACK, or concerns the connection."""
+        statement = self._engine.parse(operation).statement
+        if not isinstance(statement, ast.TransactionStmt) and not concerns_connection(statement):
             self.session.begin()
 
     def _reject_inherited(self, operation: str) -> None:

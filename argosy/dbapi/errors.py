@@ -93,6 +93,8 @@ ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
     "22": DataError,
     "23": IntegrityError,
     "25": InternalError,
+    "2B": InternalError,
+    "3B": InternalError,
     "42": ProgrammingError,
     "53": OperationalError,
     "54": OperationalError,

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from argosy.sql.base.errors import SqlError
 
 STATEMENT_BYTES_MAX = 1 << 20
-TOKENS_MAX = 50_000
+TOKENS_MAX = 300_000  # enough for a VALUES list of PARAMETERS_MAX rows
 DEPTH_MAX = 24  # nesting of brackets, CASE and consecutive unary operators
 TYPE_DEPTH_MAX = 3  # nesting of brackets that follow a type name
 BACKTRACKS_PER_TOKEN_MAX = 50  # Valid statements are known to need up to 8.
@@ -21,7 +21,8 @@ NAME_BYTES_MAX = 64
 JOINS_MAX = 16
 QUERIES_MAX = 64  # per statement, counting a WITH query at each use
 QUERY_DEPTH_MAX = 16  # nesting of queries
-PARAMETERS_MAX = 10_000
+PARAMETERS_MAX = 65_535
+SAVEPOINTS_MAX = 100_000  # per transaction
 OPERATOR_MEMORY_MAX = 256 << 20  # estimated bytes held by one sort, GROUP BY, DISTINCT or hash table
 STATEMENT_CACHE_SIZE = 512
 PLAN_CACHE_SIZE = 512

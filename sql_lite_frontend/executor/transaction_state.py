@@ -1,14 +1,37 @@
-"""The state of a SQL transaction besides its key-value writes, and the savepoints that restore it."""
+"""The state of a SQL session and its transaction besides the key-value writes, and the savepoints that restore it."""
 
-from collections.abc import Callable
-from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import SAVEPOINTS_MAX
+from argosy.sql.base.settings import default_value
 from argosy.sql.functions.environment import Environment, Sources
+from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class SessionState:
+    """The state that a connection keeps between transactions. A rollback does not restore it.
+
+    `settings` holds the settings and pragmas that were set.
+    """
+
+    settings: dict[str, str] = field(default_factory=dict)
+
+    def setting(self, name: str) -> str:
+        """Return the value of a setting or a pragma."""
+        return self.settings.get(name, default_value(name))
+
+    @property
+    def read_only(self) -> bool:
+        """Whether transactions are read-only by default."""
+        return "on" in (self.settings.get("default_transaction_read_only"), self.settings.get("query_only"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,23 +45,53 @@ class PendingWork:
     backfill: Any = None
 
 
+@dataclass(frozen=True, slots=True)
+class Modes:
+    """The effects of SET LOCAL, SET TRANSACTION and SET CONSTRAINTS. The mappings are replaced, never changed.
+
+    `deferred_constraints` says whether a constraint is deferred, by name. The empty name stands for all others.
+    """
+
+    settings: Mapping[str, str]
+    deferred_constraints: Mapping[str, bool]
+
+
 NO_WORK = PendingWork()
+DEFAULT_MODES = Modes({}, {})
+
+
+class SqlSavepoint(NamedTuple):
+    """All that is needed to return a transaction to an earlier state."""
+
+    name: str
+    writes: Savepoint
+    pending: PendingWork
+    modes: Modes
+    deferred_checks: list[Any]
+    deferred_count: int
+    undo_count: int
 
 
 class TransactionState:
     """One attempt of a SQL transaction.
 
-    `autocommit` is true if it consists of one statement outside BEGIN. `savepoints` holds those of the SAVEPOINT
-    statement, oldest first.
+    1. `autocommit` is true if it consists of one statement outside BEGIN.
+    2. `savepoints` holds those of the SAVEPOINT statement, oldest first. A rollback to one keeps the read set, because
+       the application has seen what was read.
+    3. `deferred_checks` holds the foreign key checks that wait for the commit. The list is appended to or replaced,
+       but never changed otherwise, so a savepoint needs only its identity and length.
     """
 
-    def __init__(self, transaction: KvTransaction, autocommit: bool, sources: Sources) -> None:
+    def __init__(self, transaction: KvTransaction, autocommit: bool, sources: Sources, session: SessionState) -> None:
         self.transaction = transaction
         self.autocommit = autocommit
+        self.session = session
         self._sources = sources
         self._start_time = None if autocommit else sources.clock()
         self.pending = NO_WORK
-        self.savepoints: list[Any] = []
+        self.modes = DEFAULT_MODES
+        self.deferred_checks: list[Any] = []
+        self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
 
     def environment(self) -> Environment:
@@ -51,6 +104,31 @@ class TransactionState:
         """Set fields of `pending`."""
         self.pending = replace(self.pending, **work)
 
+    # -- Settings ----------------------------------------------------------------------------------------------------
+
+    def setting(self, name: str) -> str:
+        """Return the value that a setting or a pragma has in this transaction."""
+        if name == "transaction_read_only":
+            return "on" if self.read_only else "off"
+        return self.modes.settings.get(name, self.session.setting(name))
+
+    def set_local(self, name: str, value: str) -> None:
+        """Change a setting until the transaction ends."""
+        self.modes = replace(self.modes, settings={**self.modes.settings, name: value})
+
+    @property
+    def read_only(self) -> bool:
+        """Whether the transaction must not write."""
+        mode = self.modes.settings.get("transaction_read_only")
+        return self.session.read_only if mode is None else mode == "on"
+
+    def require_writable(self) -> None:
+        """Raise 25006 if the transaction is read-only."""
+        if self.read_only:
+            raise SqlError("25006", "cannot write in a read-only transaction", hint="use BEGIN READ WRITE")
+
+    # -- Savepoints --------------------------------------------------------------------------------------------------
+
     def on_undo(self, action: Callable[[], None]) -> None:
         """Call `action` if the enclosing `atomically` fails, or on a rollback to a savepoint that exists now.
 
@@ -59,15 +137,47 @@ class TransactionState:
         self._undo_actions.append(action)
 
     def atomically(self, body: Coro[T]) -> Coro[T]:
-        """Run `body`, and undo its writes and its pending work if it raises."""
-        pending, undo_count = self.pending, len(self._undo_actions)
+        """Run `body`, and undo all its effects on the transaction if it raises."""
+        savepoint = self._open("")
         try:
-            return (yield from self.transaction.with_savepoint(body))
+            return (yield from body)
         except BaseException:
-            self._undo(pending, undo_count)
+            self._restore(savepoint)
             raise
+        finally:
+            self.transaction.release_savepoint(savepoint.writes)
 
-    def _undo(self, pending: PendingWork, undo_count: int) -> None:
-        self.pending = pending
-        while len(self._undo_actions) > undo_count:
+    def savepoint(self, name: str) -> None:
+        """Add a savepoint, which hides an older one of the same name. Raises 54000 if there are too many."""
+        if len(self.savepoints) == SAVEPOINTS_MAX:
+            message = f"a transaction can have at most {SAVEPOINTS_MAX} savepoints"
+            raise SqlError("54000", message, hint="RELEASE the savepoints that are no longer needed")
+        self.savepoints.append(self._open(name))
+
+    def release(self, name: str) -> None:
+        """Remove a savepoint and all later ones, and keep the changes. Raises 3B001."""
+        position = self._find(name)
+        self.transaction.release_savepoint(self.savepoints[position].writes)
+        del self.savepoints[position:]
+
+    def rollback_to(self, name: str) -> None:
+        """Undo the changes since a savepoint, which stays, and remove all later ones. Raises 3B001."""
+        del self.savepoints[self._find(name) + 1 :]
+        self._restore(self.savepoints[-1])
+
+    def _find(self, name: str) -> int:
+        for position in reversed(range(len(self.savepoints))):
+            if self.savepoints[position].name == name:
+                return position
+        raise SqlError("3B001", f"savepoint {name} does not exist")
+
+    def _open(self, name: str) -> SqlSavepoint:
+        writes, checks = self.transaction.open_savepoint(), self.deferred_checks
+        return SqlSavepoint(name, writes, self.pending, self.modes, checks, len(checks), len(self._undo_actions))
+
+    def _restore(self, savepoint: SqlSavepoint) -> None:
+        self.transaction.rollback_to_savepoint(savepoint.writes)
+        self.pending, self.modes, self.deferred_checks = savepoint.pending, savepoint.modes, savepoint.deferred_checks
+        del self.deferred_checks[savepoint.deferred_count :]
+        while len(self._undo_actions) > savepoint.undo_count:
             self._undo_actions.pop()()

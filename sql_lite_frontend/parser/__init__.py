@@ -4,6 +4,8 @@ parser.py       the entry point, the sqlglot dialect, INSERT, UPDATE, DELETE and
 select.py       SELECT, VALUES, set operations and WITH
 expression.py   expressions, types and identifiers
 ddl.py          CREATE and DROP
+tokens.py       a cursor over tokens, for the statements that sqlglot misreads or does not know
+utility/        the parsers of those statements
 ast.py          the AST classes
 parameters.py   matching of supplied values to `?` and `:name` parameters
 """

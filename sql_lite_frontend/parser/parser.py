@@ -11,6 +11,8 @@ The dialect overrides private methods of sqlglot's parser, so run tests/sql befo
 """
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from difflib import get_close_matches
 from itertools import islice, pairwise
 from typing import Any
@@ -29,6 +31,8 @@ from argosy.sql.parser.expression import (
     unsupported,
 )
 from argosy.sql.parser.select import QueryParser
+from argosy.sql.parser.tokens import TokenReader
+from argosy.sql.parser.utility.control import CONTROL_KEYWORDS, parse_control
 
 try:
     from sqlglot import exp, parser, tokens
@@ -163,16 +167,6 @@ _ENDS_OPERAND = {
     *(TokenType.COMMA, TokenType.R_PAREN, TokenType.SEMICOLON, TokenType.JOIN, TokenType.INNER, TokenType.CROSS),
     *(TokenType.FROM, TokenType.WHERE, TokenType.GROUP_BY, TokenType.HAVING, TokenType.ORDER_BY),
 }
-_TRANSACTION_STATEMENTS = {
-    ("BEGIN",): "begin",
-    ("BEGIN", "TRANSACTION"): "begin",
-    ("START", "TRANSACTION"): "begin",
-    ("COMMIT",): "commit",
-    ("COMMIT", "TRANSACTION"): "commit",
-    ("END",): "commit",
-    ("ROLLBACK",): "rollback",
-    ("ROLLBACK", "TRANSACTION"): "rollback",
-}
 _STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "WITH", "VALUES", "(")
 _SHOW_SUBJECTS = ("TABLES", "NODES", "RANGES")
 
@@ -187,7 +181,8 @@ def parse(text: str) -> ast.ParsedStatement:
             if token.token_type is TokenType.SEMICOLON:
                 raise SqlError("42601", "only one statement can be executed at a time", following.start)
             # sqlglot would silently ignore the missing operand.
-            if token.token_type in _NEEDS_OPERAND and following.token_type in _ENDS_OPERAND:
+            is_value = following is _END and tokens[0].text.upper() in ("SET", "PRAGMA")  # as in `foreign_keys = ON`
+            if token.token_type in _NEEDS_OPERAND and following.token_type in _ENDS_OPERAND and not is_value:
                 raise SqlError("42601", f"expected an expression or a name after {token.text.upper()!r}", token.start)
         query_parser = QueryParser()
         return ast.ParsedStatement(
@@ -241,8 +236,8 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     if not tokens:
         raise SqlError("42601", "statement is empty")
     words = tuple(token.text.upper() for token in tokens)
-    if words in _TRANSACTION_STATEMENTS:
-        return ast.TransactionStmt(_TRANSACTION_STATEMENTS[words])
+    if words[0] in CONTROL_KEYWORDS and (statement := parse_control(TokenReader(text, tokens, _parse_prefix))):
+        return statement
     if words[0] == "EXPLAIN":
         analyze = words[1:2] == ("ANALYZE",)
         rest = tokens[1 + analyze :]
@@ -255,22 +250,44 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
         return _parse_show(tokens, words)
     if words[0] not in _STATEMENT_KEYWORDS:
         suggestions = get_close_matches(words[0], _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
-        feature = " ".join(words) if words[:1] in _TRANSACTION_STATEMENTS else words[0]
         raise SqlError(
             "0A000",
-            f"{feature[:40]} is not supported",
+            f"{words[0][:40]} is not supported",
             tokens[0].start,
             f"did you mean {suggestions[0]}?" if suggestions else UNSUPPORTED_HINTS.get(words[0], ""),
         )
-    try:
+    with _parse_errors(text):
         (parsed,) = _dialect.parser().parse(tokens, text)
+    return _convert_statement(query_parser, parsed)
+
+
+def _parse_prefix(rule: str, tokens: list[Token], text: str) -> tuple[Any, int]:
+    """Run one rule of sqlglot's parser on the start of `tokens`. Returns its tree and the number of tokens used."""
+    used = 0
+
+    def parse_rule(sql_parser: Any) -> Any:
+        nonlocal used
+        parsed = getattr(sql_parser, f"_parse_{rule}")()
+        used = sql_parser._index
+        sql_parser._advance(len(tokens) - used)
+        return parsed
+
+    with _parse_errors(text):
+        trees = _dialect.parser()._parse(parse_rule, tokens, text)
+    return next(iter(trees), None), used
+
+
+@contextmanager
+def _parse_errors(text: str) -> Iterator[None]:
+    """Convert the exceptions of sqlglot's parser to SqlError."""
+    try:
+        yield
     except ParseError as error:
         raise _syntax_error(error, text) from None
     except RecursionError:
         raise SqlError("54001", "statement is nested too deeply") from None
     except (AttributeError, LookupError, TypeError, ValueError) as error:  # sqlglot raises these on some invalid input.
         raise SqlError("42601", "statement could not be parsed") from error
-    return _convert_statement(query_parser, parsed)
 
 
 def _parse_show(tokens: list[Token], words: tuple[str, ...]) -> ast.Show:

@@ -9,9 +9,10 @@ from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.values import check_parameter
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.values import SQL_TYPES, check_parameter
 from argosy.sql.executor.builder import Executable
-from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, TransactionState
+from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
 from argosy.sql.session.executemany import batch_parameters
@@ -20,6 +21,7 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.statements.index import run_backfill
+from argosy.sql.statements.settings import assign, execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_KEY
@@ -27,7 +29,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, ArgosyError, Unavailable
 
 T = TypeVar("T")
-READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show
+READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints
 PointQuery = tuple[Schema, Executable, bytes]
 
 
@@ -53,6 +55,7 @@ class Session:
         self._engine = engine
         self.transaction: KvTransaction | None = None
         self.state: TransactionState | None = None  # It is set whenever `transaction` is.
+        self.session_state = SessionState()
         self.failed = False
         self.progress: ProgressCallback = _ignore_progress
 
@@ -64,9 +67,13 @@ class Session:
         parsed, params = self._parse_and_bind(text, parameters)
         statement = parsed.statement
         if isinstance(statement, ast.TransactionStmt):
-            return translate_errors(self._execute_transaction_stmt(statement.action), text)
+            return translate_errors(self._execute_transaction_stmt(statement), text)
         if isinstance(statement, ast.Query):
             return self._execute_query(parsed, params)
+        if isinstance(statement, ast.SubtransactionStmt):
+            return translate_errors(self._execute_subtransaction_stmt(statement), text)
+        if isinstance(statement, ast.SettingStmt):
+            return translate_errors(self._execute_setting(statement), text)
         executed_statement = (
             statement.statement if isinstance(statement, ast.Explain) and statement.analyze else statement
         )
@@ -141,31 +148,28 @@ class Session:
         if self.transaction is not None:
             raise SqlError("25001", "a transaction is already open", hint="run COMMIT or ROLLBACK first")
         self.transaction = self._engine.database.begin()
-        self.state = TransactionState(self.transaction, autocommit=False, sources=self._engine.sources)
+        self.state = self._new_state(self.transaction, autocommit=False)
+
+    def _new_state(self, transaction: KvTransaction, autocommit: bool = True) -> TransactionState:
+        return TransactionState(transaction, autocommit, self._engine.sources, self.session_state)
 
     def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
         """Run `body` in the open transaction, or else in a transaction of its own."""
-        if self.failed:
-            raise SqlError(
-                "25P02",
-                "the current transaction was aborted and accepts no more statements",
-                hint="run ROLLBACK, then retry the transaction",
-            )
+        self._require_not_failed()
         if self.state is not None:
+            if writes:
+                self.state.require_writable()
             try:
                 return (yield from body(self.state))
             except (Aborted, Unavailable):
                 self.failed = True
                 raise
         if not writes:
-            return (
-                yield from body(
-                    TransactionState(self._engine.database.begin(), autocommit=True, sources=self._engine.sources)
-                )
-            )
+            return (yield from body(self._new_state(self._engine.database.begin())))
 
         def attempt(transaction: KvTransaction) -> Coro[tuple[T, PendingWork]]:
-            state = TransactionState(transaction, autocommit=True, sources=self._engine.sources)
+            state = self._new_state(transaction)
+            state.require_writable()
             result = yield from body(state)
             return result, state.pending
 
@@ -174,18 +178,41 @@ class Session:
             yield from self._after_commit(pending)
         return result
 
-    def _execute_transaction_stmt(self, action: str) -> Coro[Result]:
-        state = self.state
+    def _require_not_failed(self) -> None:
+        if self.failed:
+            raise SqlError(
+                "25P02",
+                "the current transaction was aborted and accepts no more statements",
+                hint="run ROLLBACK, then retry the transaction",
+            )
+
+    def _execute_transaction_stmt(self, statement: ast.TransactionStmt) -> Coro[Result]:
+        state, action = self.state, statement.action
         if action == "begin":
-            self.begin()
-            assert self.transaction is not None, "begin() must open a transaction"
-            yield from self.transaction.ensure_start_ts()
+            yield from self._begin_now(statement.read_only)
             return Result(())
         if state is None:
             raise SqlError("25P01", f"cannot {action.upper()}: no transaction is open")
         if action == "rollback":
             self.rollback()
-            return Result(())
+        else:
+            yield from self._commit(state)
+        if statement.chain:
+            yield from self._begin_now(state.read_only)
+        return Result(())
+
+    def _begin_now(self, read_only: bool | None) -> Coro[None]:
+        """Begin a transaction and fix its snapshot."""
+        self.begin()
+        assert self.transaction is not None, "begin() must open a transaction"
+        self._set_access_mode(read_only)
+        yield from self.transaction.ensure_start_ts()
+
+    def _set_access_mode(self, read_only: bool | None) -> None:
+        if read_only is not None:
+            assign("transaction_read_only", "on" if read_only else "off", True, self.session_state, self.state)
+
+    def _commit(self, state: TransactionState) -> Coro[None]:
         if self.failed:
             self.rollback()
             raise SqlError(
@@ -194,7 +221,36 @@ class Session:
         self.transaction = self.state = None
         yield from state.transaction.commit()
         yield from self._after_commit(state.pending)
+
+    def _execute_subtransaction_stmt(self, statement: ast.SubtransactionStmt) -> Coro[Result]:
+        """Execute SAVEPOINT, RELEASE, ROLLBACK TO or SET TRANSACTION. None of them sends a request."""
+        yield from ()
+        state = self.state
+        if self.failed and isinstance(statement, ast.RollbackTo):
+            # Frameworks answer any error in a nested block with ROLLBACK TO, and then report this error instead.
+            message = "the whole transaction was aborted, which a savepoint cannot undo"
+            raise SqlError("40001", message, hint="run ROLLBACK, then retry the transaction")
+        self._require_not_failed()
+        if isinstance(statement, ast.SetTransaction):
+            self._set_access_mode(statement.read_only)
+        elif state is None:
+            raise SqlError("25P01", "savepoints can only be used in a transaction", hint="run BEGIN first")
+        elif isinstance(statement, ast.Savepoint):
+            state.savepoint(statement.name)
+        elif isinstance(statement, ast.Release):
+            state.release(statement.name)
+        else:
+            state.rollback_to(statement.name)
         return Result(())
+
+    def _execute_setting(self, statement: ast.SettingStmt) -> Coro[Result]:
+        yield from ()
+        self._require_not_failed()
+        shown = execute_setting(statement, self.session_state, self.state)
+        if shown is None:
+            return Result(())
+        name, value = shown
+        return Result((name,), first_batch=[(value,)], column_types=(TypeInfo(SQL_TYPES[type(value)]),))
 
     def _after_commit(self, pending: PendingWork) -> Coro[None]:
         """Do the work that follows a committed schema change: purge dropped data and backfill a new index."""

@@ -9,12 +9,14 @@ _ABSENT: Any = object()
 class Savepoint:
     """An undo log that restores a transaction's write buffer to an earlier state.
 
-    It records only the keys that change, because the cost of a full copy would grow with the buffer.
+    It records only the keys that change, because the cost of a full copy would grow with the buffer. Savepoints
+    form a stack through `parent`, and only the newest one records.
     """
 
-    __slots__ = ("_size", "_undo_log")
+    __slots__ = ("_size", "_undo_log", "parent")
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, parent: "Savepoint | None") -> None:
+        self.parent = parent
         self._size = size
         self._undo_log: dict[bytes, Any] = {}
 
@@ -24,6 +26,14 @@ class Savepoint:
         for key in keys:
             if key not in undo_log:
                 undo_log[key] = writes.get(key, _ABSENT)
+
+    def merge_into_parent(self) -> None:
+        """Pass the recorded changes on, so that restoring the parent undoes them too."""
+        if self.parent is not None:
+            undo_log = self.parent._undo_log
+            for key, value in self._undo_log.items():
+                if key not in undo_log:
+                    undo_log[key] = value
 
     def restore(self, writes: Any) -> int:
         """Undo the recorded changes to `writes`, and return its size in bytes at the savepoint."""

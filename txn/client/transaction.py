@@ -119,16 +119,36 @@ class KvTransaction:
 
     def with_savepoint(self, body: Coro[T]) -> Coro[T]:
         """Run `body`, and undo its writes if it raises. Its reads stay in the read set."""
-        state = self._state
-        assert state.savepoint is None, "savepoints cannot be nested"
-        savepoint = state.savepoint = Savepoint(state.write_bytes)
+        savepoint = self.open_savepoint()
         try:
             return (yield from body)
         except BaseException:
-            state.write_bytes = savepoint.restore(self._mutable_writes())
+            self.rollback_to_savepoint(savepoint)
             raise
         finally:
-            state.savepoint = None
+            self.release_savepoint(savepoint)
+
+    def open_savepoint(self) -> Savepoint:
+        """Push a savepoint onto the transaction's stack and return it."""
+        state = self._state
+        savepoint = state.savepoint = Savepoint(state.write_bytes, state.savepoint)
+        return savepoint
+
+    def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
+        """Undo the writes since `savepoint`, and remove all later savepoints. The reads stay in the read set."""
+        state = self._state
+        while state.savepoint is not None:
+            state.write_bytes = state.savepoint.restore(self._mutable_writes())
+            if state.savepoint is savepoint:
+                return
+            state.savepoint = state.savepoint.parent
+
+    def release_savepoint(self, savepoint: Savepoint) -> None:
+        """Remove `savepoint` and all later ones. Their writes stay."""
+        state = self._state
+        while state.savepoint is not None and state.savepoint is not savepoint.parent:
+            state.savepoint.merge_into_parent()
+            state.savepoint = state.savepoint.parent
 
     def _write(self, key: bytes, value: bytes | None) -> None:
         state = self._state
@@ -204,6 +224,20 @@ class KvTransaction:
                 break
             start, end = (start, page.resume_key) if reverse else (page.resume_key, end)
         return rows
+
+    def peek_last_key(self, start: bytes, end: bytes) -> Coro[bytes | None]:
+        """Return the last key in [start, end), or None, without adding anything to the read set.
+
+        The answer is a hint: a concurrent transaction can change it without a conflict.
+        """
+        state = self._state
+        tracked = state.spans, state.scanned_rows
+        state.spans = []
+        try:
+            rows = yield from self.scan(start, end, 1, reverse=True)
+        finally:
+            state.spans, state.scanned_rows = tracked
+        return rows[0][0] if rows else None
 
     def scan_versioned(
         self, start: bytes = b"", end: bytes | None = None, limit: int | None = None

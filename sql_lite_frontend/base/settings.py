@@ -1,0 +1,138 @@
+"""The settings of SET and PRAGMA, and the values that each of them accepts.
+
+A setting is accepted if Argosy honours it, or if no value of it could change a result. Of the other settings, only the
+values that describe what Argosy does anyway are accepted.
+"""
+
+import re
+from typing import NamedTuple
+
+from argosy.sql.base.errors import SqlError
+
+VALUE_CHARS_MAX = 1_000
+BOOLEANS = {
+    **dict.fromkeys(("on", "true", "yes", "1", "t", "y"), "on"),
+    **dict.fromkeys(("off", "false", "no", "0", "f", "n"), "off"),
+}
+
+
+class Setting(NamedTuple):
+    """A setting's default, and a regular expression for the accepted values. A `boolean` becomes `on` or `off`."""
+
+    default: str
+    accepted: str = ".*"
+    boolean: bool = False
+
+
+def _switch(default: str, accepted: str = "on|off") -> Setting:
+    return Setting(default, accepted, boolean=True)
+
+
+_NO_TIMEOUT = Setting("0", "0 *(ms|s|min)?")
+_ISOLATION = Setting("serializable", "serializable|repeatable read|read (un)?committed")
+_SCHEMA = r'("?(public|pg_catalog|\$user)"?)?'
+
+SETTINGS: dict[str, Setting] = {
+    "application_name": Setting(""),
+    "bytea_output": Setting("hex", "hex"),
+    "check_function_bodies": _switch("on"),
+    "client_encoding": Setting("UTF8", "utf-?8|unicode|sql_ascii"),
+    "client_min_messages": Setting("notice"),
+    "datestyle": Setting("ISO, MDY", "iso(, *(mdy|ymd))?"),
+    "default_table_access_method": Setting("heap", "heap"),
+    "default_tablespace": Setting(""),
+    "default_toast_compression": Setting("pglz"),
+    "default_transaction_deferrable": _switch("off"),
+    "default_transaction_isolation": _ISOLATION,
+    "default_transaction_read_only": _switch("off"),
+    "default_with_oids": _switch("off", "off"),
+    "escape_string_warning": _switch("on"),
+    "extra_float_digits": Setting("1", "[123]"),
+    "idle_in_transaction_session_timeout": _NO_TIMEOUT,
+    "idle_session_timeout": _NO_TIMEOUT,
+    "intervalstyle": Setting("postgres", "postgres"),
+    "jit": _switch("off"),
+    "lock_timeout": Setting("0"),
+    "maintenance_work_mem": Setting("64MB"),
+    "max_parallel_workers_per_gather": Setting("0"),
+    "row_security": _switch("on"),
+    "search_path": Setting("public", f"{_SCHEMA}(, *{_SCHEMA})*"),
+    "session_replication_role": Setting("origin", "origin|local|replica"),
+    "standard_conforming_strings": _switch("on", "on"),
+    "statement_timeout": _NO_TIMEOUT,
+    "synchronize_seqscans": _switch("off"),
+    "synchronous_commit": Setting("on"),
+    "timezone": Setting("UTC", r"(etc/)?(utc|gmt)|z|[+-]?00?(:00)?"),
+    "transaction_isolation": _ISOLATION,
+    "transaction_read_only": _switch("off"),
+    "transaction_timeout": _NO_TIMEOUT,
+    "work_mem": Setting("256MB"),
+    "xmloption": Setting("content"),
+}
+
+PRAGMAS: dict[str, Setting] = {
+    "auto_vacuum": Setting("0"),
+    "automatic_index": _switch("on"),
+    "busy_timeout": Setting("0"),
+    "cache_size": Setting("-2000"),
+    "cache_spill": Setting("1"),
+    "case_sensitive_like": _switch("on", "on"),
+    "count_changes": _switch("off", "off"),
+    "defer_foreign_keys": _switch("off"),
+    "encoding": Setting("UTF-8", "utf-?8"),
+    "foreign_keys": _switch("on"),
+    "fullfsync": _switch("off"),
+    "ignore_check_constraints": _switch("off", "off"),
+    "journal_mode": Setting("wal"),
+    "journal_size_limit": Setting("-1"),
+    "legacy_alter_table": _switch("off", "off"),
+    "legacy_file_format": _switch("off"),
+    "locking_mode": Setting("normal"),
+    "mmap_size": Setting("0"),
+    "page_size": Setting("4096"),
+    "query_only": _switch("off"),
+    "read_uncommitted": _switch("off"),
+    "recursive_triggers": _switch("off"),
+    "synchronous": Setting("2"),
+    "temp_store": Setting("0"),
+    "threads": Setting("0"),
+    "trusted_schema": _switch("on"),
+    "user_version": Setting("0", "0"),
+    "wal_autocheckpoint": Setting("1000"),
+    "writable_schema": _switch("off"),
+}
+# These pragmas start maintenance that Argosy does by itself.
+MAINTENANCE_PRAGMAS = ("incremental_vacuum", "optimize", "shrink_memory", "wal_checkpoint")
+_ALL_SETTINGS = SETTINGS | PRAGMAS
+
+
+def default_value(name: str) -> str:
+    """Return the default of a setting or a pragma."""
+    return _ALL_SETTINGS[name].default
+
+
+def find_setting(name: str, location: int = -1, pragma: bool = False) -> Setting:
+    """Return the setting or pragma called `name`. Raises 0A000 if there is none."""
+    setting = (PRAGMAS if pragma else SETTINGS).get(name)
+    if setting is None:
+        hint = "use SHOW TABLES and SHOW CREATE TABLE" if name.endswith(("_info", "_xinfo", "_list")) else ""
+        raise SqlError("0A000", f"{'PRAGMA' if pragma else 'the setting'} {name[:60]} is not supported", location, hint)
+    return setting
+
+
+def checked_value(name: str, value: str | None, location: int = -1, pragma: bool = False) -> str:
+    """Return `value` in its standard spelling, or the default for None. Raises 0A000 or 22023."""
+    setting = find_setting(name, location, pragma)
+    if value is None:
+        return setting.default
+    if len(value) > VALUE_CHARS_MAX:
+        raise SqlError("22023", f"the value of {name} is longer than {VALUE_CHARS_MAX} characters", location)
+    if setting.boolean:
+        if value.lower() not in BOOLEANS:
+            raise SqlError("22023", f"{name} must be on or off, not {value[:40]!r}", location)
+        value = BOOLEANS[value.lower()]
+    if not re.fullmatch(setting.accepted, value, re.IGNORECASE | re.DOTALL):
+        hint = f"Argosy always behaves as with {name} = {setting.default!r}"
+        raise SqlError("0A000", f"{name} = {value[:40]!r} is not supported", location, hint)
+    # Every transaction is serializable, whichever level it asks for.
+    return setting.default if setting is _ISOLATION else value

@@ -10,8 +10,8 @@ from argosy.sql.executor.operators import Append, ExecutionContext, MemoryTracke
 from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan, ScanDecoder
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection
 from argosy.sql.planner import plan
-from argosy.sql.storage.index_entries import is_key_too_long
-from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
+from argosy.sql.storage.key_encoding import encode_tuple
+from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
 
 RowsByKey = dict[tuple[Any, ...], Rows]
@@ -204,7 +204,7 @@ class KeyLookup:
         for start in range(0, len(prefixes), LOOKUP_SPANS):
             batch = prefixes[start : start + LOOKUP_SPANS]
             limit = budget // len(batch) + 1
-            scans = (execution.transaction.scan(each, prefix_end(each), limit) for each in batch)
+            scans = (execution.transaction.scan(*prefix_span(each), limit) for each in batch)
             counts = [len(part) for part in (yield from Gather(tuple(scans)))]
             budget -= sum(counts)
             if limit in counts:
@@ -220,21 +220,21 @@ class KeyLookup:
         return source if decoder.decode_rows is None else IndexLookup(execution, source, decoder, decoder.decode_rows)
 
     def _encode_keys(self, keys: Iterable[tuple[Any, ...]]) -> dict[tuple[Any, ...], bytes]:
-        """Map each key to the prefix of its rows or entries, omitting keys that are too long to exist."""
-        prefixes = {key: self._decoder.prefix + encode_tuple(key) for key in keys}
-        return {key: each for key, each in prefixes.items() if not is_key_too_long(each)}
+        """Map each key to the prefix of its rows or entries."""
+        return {key: self._decoder.prefix + encode_tuple(key) for key in keys}
 
     def fetch(self, execution: ExecutionContext, keys: Rows) -> Coro[RowsByKey]:
         """Fetch the rows of `keys`, grouped by key."""
         prefixes = self._encode_keys(keys)
         if self.is_unique:
-            values = yield from execution.transaction.get_many(prefixes.values())
+            values = yield from execution.transaction.get_many(map(stored_key, prefixes.values()))
             parts: Sequence[KeyValues] = [[] if value is None else [(b"", value)] for value in values]
         else:
             yield from execution.transaction.ensure_start_ts()
             parts = yield from Gather(
-                tuple(execution.transaction.scan(each, prefix_end(each)) for each in prefixes.values())
+                tuple(execution.transaction.scan(*prefix_span(each)) for each in prefixes.values())
             )
+            parts = list(map(self._decoder.with_prefix, prefixes.values(), parts))
         params, rows_by_key, memory = execution.params, RowsByKey(), MemoryTracker("the right side of a join")
         for key, pairs in zip(prefixes, parts, strict=True):
             if pairs:

@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, SPANS_MAX
+from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import (
@@ -24,9 +24,10 @@ from argosy.sql.expression.compiler import (
 )
 from argosy.sql.expression.nodes import Expression, Field, conjoin, split_conjuncts
 from argosy.sql.planner import plan
-from argosy.sql.storage.index_entries import entry_layout, is_key_too_long
+from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, NULL, encode_tuple, encode_value, prefix_end
-from argosy.sql.storage.row_decoder import RowDecoder, compile_decoder
+from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key, widen_to_buckets
+from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 
 
 class ScanDecoder:
@@ -39,6 +40,7 @@ class ScanDecoder:
     def __init__(self, scan: plan.Scan) -> None:
         self.prefix = scan.prefix
         self._row_prefix = scan.table.prefix
+        self._encoder = None if scan.index.is_primary else IndexEncoder(scan.table, scan.index)
         self.decode_rows: RowDecoder | None = None
         positions = {position: offset for offset, position in enumerate(scan.table.stored_columns(scan.index))}
         layout = entry_layout(scan.table, scan.index)
@@ -56,6 +58,13 @@ class ScanDecoder:
         self.decode_entries = _compile_entry_decoder(layout, positions, key, conjoin(*entry_conjuncts))
         all_conjuncts = dict.fromkeys((*split_conjuncts(scan.original_condition), *conjuncts))
         self.decode_rows = compile_decoder(scan.table.layout, scan.fields, conjoin(*all_conjuncts))
+
+    def with_prefix(self, prefix: bytes, pairs: KeyValues) -> KeyValues:
+        """Return those pairs from the `prefix_span` of `prefix` whose full keys start with it."""
+        if len(prefix) < BUCKET_KEY_LENGTH_MIN:
+            return pairs
+        keys = [key for key, _ in pairs] if self._encoder is None else self._encoder.full_keys(pairs)
+        return [pair for key, pair in zip(keys, pairs, strict=True) if key.startswith(prefix)]
 
     def row_key(self, values: Sequence[Any]) -> bytes:
         """Return the key of the row with these primary key values."""
@@ -84,6 +93,7 @@ class SpanEvaluator:
     def __init__(self, scan: plan.Scan) -> None:
         span = scan.span
         self._prefix = scan.prefix
+        self.encoder = None if scan.index.is_primary else IndexEncoder(scan.table, scan.index)
         self._equal = [
             [compile_scalar(each) for each in values if each != plan.NULL and not plan.is_subquery_values(each)]
             for values in span.equal
@@ -97,14 +107,14 @@ class SpanEvaluator:
         self._high = None if span.high is None else (compile_scalar(span.high.value), span.high.inclusive)
 
     def point_key(self, params: Sequence[Any]) -> bytes | None:
-        """Return the key of a point read, or None if no row can match (a value is NULL or the key is too long)."""
+        """Return the key of a point read, or None if no row can match because a value is NULL."""
         key = self._prefix
         for (function,) in self._equal:
             value = function(params)
             if value is None:
                 return None
             key += ENCODERS[type(value)](value)
-        return None if len(key) + key.count(0) > KEY_BYTES_MAX else key
+        return key if len(key) < BUCKET_KEY_LENGTH_MIN else stored_key(key)
 
     def prefixes(self, params: Sequence[Any]) -> list[bytes]:
         """Return the sorted key prefixes for all combinations of the equality values."""
@@ -131,16 +141,19 @@ class SpanEvaluator:
         keys = self.prefixes(params)
         # With too many values, read one span that covers them all. The scan still evaluates the whole condition.
         if self._has_list and len(keys) > SPANS_MAX:
-            return [(truncate_bound(keys[0] + low, False), truncate_bound(keys[-1] + high, True))]
-        return [(truncate_bound(key + low, False), truncate_bound(key + high, True)) for key in keys]
+            return self._fit([(keys[0] + low, keys[-1] + high)])
+        return self._fit([(key + low, key + high) for key in keys])
 
-
-def truncate_bound(key: bytes, round_up: bool) -> bytes:
-    """Shorten a bound to the maximum key length, rounding up or down so that the span can only grow."""
-    if len(key) + key.count(0) <= KEY_BYTES_MAX:
-        return key
-    truncated = key[: KEY_BYTES_MAX // 2].rstrip(b"\xff")
-    return truncated[:-1] + bytes((truncated[-1] + 1,)) if round_up else truncated
+    def _fit(self, spans: list[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+        """Widen the spans whose bounds are too long, and join those that then overlap."""
+        fitted: list[tuple[bytes, bytes]] = []
+        for start, end in spans:
+            if self.encoder is not None or is_key_too_long(start) or is_key_too_long(end):
+                start, end = widen_to_buckets(start, end)
+            if fitted and start < fitted[-1][1]:
+                start, end = min(start, fitted[-1][0]), max(end, fitted.pop()[1])
+            fitted.append((start, end))
+        return fitted
 
 
 class SpanScan:
@@ -158,6 +171,7 @@ class SpanScan:
         self._decode = decode
         self._reverse = reverse
         self._page_size = None if limit_hint is None else max(1, min(limit_hint, BATCH_ROWS))
+        self._encoder = span.encoder
         self._spans = span.bounds(execution.params)
         if not reverse:
             self._spans.reverse()
@@ -168,7 +182,10 @@ class SpanScan:
         if self.exhausted:
             return None
         start, end = self._spans.pop()
-        page = yield from self._execution.transaction.scan_page(start, end, self._page_size, self._reverse)
+        transaction = self._execution.transaction
+        page = yield from transaction.scan_page(start, end, self._page_size, self._reverse)
+        if self._encoder is not None:
+            page = yield from in_full_key_order(transaction, page, (start, end), self._reverse, self._encoder.full_keys)
         if page.resume_key is not None:
             self._spans.append((start, page.resume_key) if self._reverse else (page.resume_key, end))
         self.exhausted = not self._spans
@@ -232,7 +249,7 @@ class BatchPointGet:
     def __init__(self, execution: ExecutionContext, keys: Sequence[bytes], decode: RowDecoder, reverse: bool) -> None:
         self._execution = execution
         self._decode = decode
-        self._keys = [key for key in keys if not is_key_too_long(key)]
+        self._keys = list(map(stored_key, keys))
         if not reverse:
             self._keys.reverse()
         self.exhausted = not self._keys
@@ -248,12 +265,15 @@ class BatchPointGet:
 
 
 class MultiSpanScan:
-    """An operator that scans several key prefixes concurrently. The output is unordered."""
+    """An operator that scans several key prefixes concurrently.
+
+    The output is unordered. For a long prefix it includes the other entries of the prefix's bucket.
+    """
 
     def __init__(self, execution: ExecutionContext, keys: Iterable[bytes], decode: RowDecoder) -> None:
         self._execution = execution
         self._decode = decode
-        self._spans = [(key, prefix_end(key)) for key in keys]
+        self._spans = list(dict.fromkeys(map(prefix_span, keys)))
         self.exhausted = not self._spans
 
     def next(self) -> Coro[Rows | None]:

@@ -20,8 +20,9 @@ from argosy.sql.expression.compiler import Rows, compile_filter, compile_project
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, tuple_getter
+from argosy.sql.storage.index_entries import IndexEncoder, entry_layout
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
@@ -94,7 +95,7 @@ class _ConflictTarget:
     def __init__(self, table: Table, index: Index, writer: RowWriter) -> None:
         self._writer = writer
         self._decode_rows = compile_decoder(table.layout, table_fields(table), None)
-        self._key_values = tuple_getter(index.entry_columns)
+        self._entries = compile_entries(table, index)
         self._encoder = None if index.is_primary else IndexEncoder(table, index)
         self._prefix = table.index_prefix(index)
         self._width, stored_columns = len(index.columns), table.stored_columns(index)
@@ -105,8 +106,11 @@ class _ConflictTarget:
         self._decode_primary_keys = compile_decoder(entry_layout(table, index), fields, None)
 
     def key(self, row: Row) -> bytes | None:
-        """Return the row's key in this index, or None if an indexed column is NULL and so cannot conflict."""
-        values = self._key_values(row)
+        """Return the row's key in this index, or None if it cannot conflict: it has a NULL, or has no entry."""
+        entries = self._entries([row])
+        if not entries:
+            return None
+        (values,) = entries
         if self._encoder is None:
             return self._writer.key(values)
         return None if None in values[: self._width] else self._encoder.key(values)

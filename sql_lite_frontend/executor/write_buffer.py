@@ -12,6 +12,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
+from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import encode_tuple
@@ -115,8 +116,8 @@ class RowWriter:
         self._indexes = [
             (
                 IndexEncoder(table, each),
-                tuple_getter(each.entry_columns),
-                tuple_getter([old.index(position) for position in each.entry_columns]) if old else None,
+                compile_entries(table, each),
+                compile_entries(table, each, old) if old else None,
             )
             for each in change.indexes
         ]
@@ -155,8 +156,7 @@ class RowWriter:
         """Buffer the index entries of new rows."""
         for encoder, new, _ in self._indexes:
             index = encoder.index
-            for row in rows:
-                values = new(row)
+            for values in new(rows):
                 buffer.put(encoder.key(values), encoder.value(values), index, must_be_absent=index.unique)
 
     def _delete_index_entries(self, buffer: WriteBuffer, rows: Rows) -> None:
@@ -164,8 +164,7 @@ class RowWriter:
         for encoder, _, old in self._indexes:
             assert old is not None, "an update or delete must provide the old column values"
             is_conditional = encoder.index.unique and encoder.index.building
-            for row in rows:
-                values = old(row)
+            for values in old(rows):
                 key = encoder.key(values)
                 buffer.delete(key)
                 if is_conditional:

@@ -6,6 +6,7 @@
     filter_pushdown.py        folds constants and moves conditions towards the scans
     projection_merge.py       merges stacked projections
     index_selection.py        chooses the index of each scan and turns conditions into spans
+    implication.py            decides whether a condition implies the predicate of a partial index
     join_selection.py         chooses join keys and join methods
     sort_limit.py             optimizes MIN and MAX, removes redundant sorts and pushes down limits
     materialization.py        caches scans inside correlated subqueries

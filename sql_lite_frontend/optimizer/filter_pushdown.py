@@ -15,7 +15,7 @@ from argosy.sql.planner import plan
 
 def fold_constants(root: Any) -> Any:
     """Evaluate constant subexpressions. One that raises an error is kept, so that it fails only if reached."""
-    return transform_up(root, lambda node: _map_expressions(node, _fold))
+    return transform_up(root, lambda node: _map_expressions(node, fold))
 
 
 def _map_expressions(node: Any, transform: Callable[[Expression], Expression]) -> Any:
@@ -35,10 +35,11 @@ def _map_expressions(node: Any, transform: Callable[[Expression], Expression]) -
     return node
 
 
-def _fold(expression: Expression) -> Expression:
+def fold(expression: Expression) -> Expression:
+    """Return the expression with its constant parts evaluated."""
     if not isinstance(expression, Operation):
         return expression
-    folded = replace(expression, arguments=tuple(map(_fold, expression.arguments)))
+    folded = replace(expression, arguments=tuple(map(fold, expression.arguments)))
     if folded.volatile or not all(isinstance(each, Constant) for each in folded.arguments):
         return folded
     try:

@@ -1,6 +1,7 @@
 """The rule that chooses an index for each scan and turns conditions on its key columns into spans.
 
-An index that is still being built is never chosen.
+An index that is still being built is never chosen. A partial index is chosen only if the condition implies its
+predicate.
 """
 
 import re
@@ -16,9 +17,12 @@ from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import unwrap_subquery_result
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
+from argosy.sql.optimizer.filter_pushdown import fold
+from argosy.sql.optimizer.implication import implies
 from argosy.sql.optimizer.sort_limit import Ordering, required_ordering, scan_direction
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
+from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
 from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
 
@@ -30,6 +34,7 @@ NEAREST_VALUE_CASTS: dict[Type, Callable[[Any], Any]] = {
     Type.NUMERIC: Decimal,
 }
 
+EXACT_COLUMNS_MAX = 8  # A bound on this many fixed-width columns is never so long that it is widened.
 LIKE_WILDCARD = re.compile("[%_]")
 CHARS_WITHOUT_SUCCESSOR = ("\ud7ff", "\U0010ffff")  # The next code point is not a valid character.
 
@@ -53,11 +58,12 @@ def select_indexes(root: Any) -> Any:
     3. It gives more leading columns.
     4. It gives more bounds on the next column.
     5. The index provides the required order.
-    6. The index is covering.
-    7. The primary key wins, then the older index.
+    6. The index is partial.
+    7. The index is covering.
+    8. The primary key wins, then the older index.
 
-    A secondary index whose columns are unconstrained is used only to provide an order, and only if the query has a
-    limit or the index is covering.
+    A secondary index whose columns are unconstrained is used only if it is partial, or to provide an order if the query
+    has a limit or the index is covering.
     """
     return _select(root, RequiredProperties(), None)
 
@@ -79,15 +85,14 @@ def _select(node: Any, required: RequiredProperties, sort: plan.Sort | None) -> 
 
 
 def _best_access_path(scan: plan.Scan, required: RequiredProperties) -> plan.Scan:
-    candidates = [
-        (_rank(constrained, required), constrained)
-        for constrained in (_constrain_scan(scan, index) for index in scan.table.readable_indexes)
-    ]
+    scans = [_constrain_scan(scan, index) for index in scan.table.readable_indexes]
+    scans += [_constrain_computed(scan, each) for each in scan.table.indexes if _is_usable_computed(scan, each)]
+    candidates = [(_rank(constrained, required), constrained) for constrained in scans]
     primary, *secondary = candidates
     usable = [
         candidate
         for candidate in secondary
-        if not candidate[1].span.is_full or _is_useful_for_order(candidate[1], required)
+        if not candidate[1].span.is_full or candidate[1].index.predicate or _is_useful_for_order(candidate[1], required)
     ]
     return max([primary, *usable], key=lambda candidate: candidate[0])[1]
 
@@ -106,6 +111,7 @@ def _rank(scan: plan.Scan, required: RequiredProperties) -> tuple[Any, ...]:
         len(span.equal),
         ends,
         _provides_order(scan, required),
+        bool(scan.index.predicate),
         _is_covering(scan, required),
         is_primary,
     )
@@ -123,6 +129,26 @@ def _is_covering(scan: plan.Scan, required: RequiredProperties) -> bool:
     return needed is not None and all(each.position in scan.index.entry_columns for each in needed)
 
 
+def _is_usable_computed(scan: plan.Scan, index: Index) -> bool:
+    """Return whether `index` is a partial or expression index that has an entry for every row that the scan wants."""
+    if index.is_plain or index.building:
+        return False
+    predicate = bind_index_predicate(index, scan.fields)
+    return predicate is None or implies(scan.condition, fold(predicate))
+
+
+def _constrain_computed(scan: plan.Scan, index: Index) -> plan.Scan:
+    """Constrain a scan of a partial or expression index, treating each indexed expression as a column."""
+    expressions = tuple(map(fold, bind_index_expressions(index, scan.fields)))
+    if not expressions:
+        return _constrain_scan(scan, index)
+    columns = {each: Field("", each.type, each.nullable) for each in expressions}
+    condition = None if scan.condition is None else nodes.substitute(scan.condition, columns.get)
+    as_columns = replace(scan, condition=condition, index_expressions=tuple(columns[each] for each in expressions))
+    span = _constrain_scan(as_columns, index).span
+    return replace(scan, span=span, index=index, original_condition=scan.condition, index_expressions=expressions)
+
+
 def _constrain_scan(scan: plan.Scan, index: Index) -> plan.Scan:
     """Return the scan rewritten to use `index`, with as much of the condition as possible turned into a span."""
     residual = list(split_conjuncts(scan.condition))
@@ -130,8 +156,9 @@ def _constrain_scan(scan: plan.Scan, index: Index) -> plan.Scan:
     bounds: dict[str, plan.Bound] = {}
     fixed_width = True
     for position in index.key_columns:
-        field = scan.fields[position]
-        fixed_width = fixed_width and field.type in FIXED_WIDTH_CODES
+        field = scan.key_expression(position)
+        assert isinstance(field, Field), "indexed expressions must have been replaced by fields"
+        fixed_width = fixed_width and field.type in FIXED_WIDTH_CODES and len(equal) < EXACT_COLUMNS_MAX
         equality = _best_equality(residual, field, SPANS_MAX // prod(map(_span_count, equal)))
         if equality is not None:
             equal.append(equality[0])

@@ -99,11 +99,13 @@ def scan_direction(scan: plan.Scan, ordering: Ordering) -> bool | None:
         if plan.is_single(values)
     }
     positions = [position for position in scan.index.entry_columns if position not in fixed]
-    sort_keys = [(each, key) for each, key in ordering if not any(each is scan.fields[position] for position in fixed)]
+    sort_keys = [
+        (each, key) for each, key in ordering if not any(each == scan.key_expression(position) for position in fixed)
+    ]
     if len(sort_keys) > len(positions) or len({key.descending for _, key in sort_keys}) > 1:
         return None
     for (each, key), position in zip(sort_keys, positions, strict=False):
-        if each is not scan.fields[position] or (each.nullable and key.nulls_first is key.descending):
+        if each != scan.key_expression(position) or (each.nullable and key.nulls_first is key.descending):
             return None
     return bool(sort_keys) and sort_keys[0][1].descending
 

@@ -192,7 +192,7 @@ def _bind_assignments(
 
 def _affected_indexes(table: Table, assigned: Mapping[int, Expression]) -> tuple[Index, ...]:
     """Return the indexes whose entries contain an assigned column."""
-    return tuple(each for each in table.indexes if not assigned.keys().isdisjoint(each.entry_columns))
+    return tuple(each for each in table.indexes if not assigned.keys().isdisjoint(each.source_columns))
 
 
 def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index, ...]:
@@ -208,9 +208,9 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
             f"name the key, as in ON CONFLICT ({table.column_names(table.primary_key)}) DO UPDATE",
         )
     positions = {column_position(table, each) for each in on_conflict.target}
-    indexes = tuple(each for each in table.unique_indexes if set(each.columns) == positions and not each.building)
+    indexes = tuple(each for each in table.readable_indexes if each.unique and set(each.columns) == positions)
     if not indexes:
-        keys = dict.fromkeys(each.columns for each in table.unique_indexes)
+        keys = dict.fromkeys(each.columns for each in table.unique_indexes if each.is_plain)
         message = (
             f"({table.column_names(sorted(positions))}) is not the primary key or a unique index of table {table.name}"
         )
@@ -222,7 +222,7 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
 def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, ...]:
     """Return the positions of the old values that a write needs: the primary key, then the index columns."""
     return tuple(
-        dict.fromkeys((*table.primary_key, *(position for each in indexes for position in each.entry_columns)))
+        dict.fromkeys((*table.primary_key, *(position for each in indexes for position in each.source_columns)))
     )
 
 

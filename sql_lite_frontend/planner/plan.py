@@ -13,6 +13,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.storage.catalog import Check, Index, Table
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +165,7 @@ class Scan:
     """A scan that produces the rows of a table that satisfy `condition`, in the order of `index` or its reverse.
 
     `limit_hint` estimates how many rows are needed, and sets the size of the first page. `original_condition` is the
-    condition before part of it was turned into `span`.
+    condition before part of it was turned into `span`. `index_expressions` holds the expressions of the index.
     """
 
     table: Table
@@ -176,6 +177,15 @@ class Scan:
     reverse: bool = False
     limit_hint: Expression | None = None
     original_condition: Expression | None = None
+    index_expressions: tuple[Expression, ...] = ()
+
+    def key_expression(self, position: int) -> Expression:
+        """Return the field or expression at one of `index.entry_columns`. No field may have been pruned yet."""
+        return (
+            self.fields[position]
+            if position < FIRST_EXPRESSION
+            else self.index_expressions[position - FIRST_EXPRESSION]
+        )
 
     @property
     def prefix(self) -> bytes:

@@ -149,7 +149,7 @@ def _format_aggregate(aggregate: plan.Aggregate) -> str:
 
 
 def _format_scan(scan: plan.Scan) -> str:
-    names = [scan.table.columns[position].name for position in scan.index.entry_columns]
+    names = [scan.table.key_column(scan.index, position).name for position in scan.index.entry_columns]
     constraints = [_format_equality(name, values) for name, values in zip(names, scan.span.equal, strict=False)]
     next_column = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
     for end, sign in ((scan.span.low, ">"), (scan.span.high, "<")):

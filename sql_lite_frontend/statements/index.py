@@ -31,6 +31,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.parser import ast
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.table import (
     ProgressCallback,
     add_index,
@@ -38,7 +39,7 @@ from argosy.sql.statements.table import (
 )
 from argosy.sql.storage.catalog import Index, Schema, SchemaCache, Table
 from argosy.sql.storage.catalog_writes import Rng, mark_dropped, put_table, unregister_index
-from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, tuple_getter
+from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.database import KvDatabase
@@ -192,7 +193,7 @@ def _read_batch(
     table: Table, index: Index, transaction: KvTransaction, limit: int, autocommit: bool = True
 ) -> Coro[BackfillBatch]:
     """Compute the entries of up to `limit` more rows. With `autocommit`, read only one page. Raises 23505 or 54000."""
-    encoder, entry_values = IndexEncoder(table, index), tuple_getter(index.entry_columns)
+    encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index)
     decode_rows = compile_decoder(table.layout, table_fields(table), None)
     stored = yield from transaction.get(backfill_key(table.storage_id, index.id))
     resume_key: bytes | None
@@ -200,8 +201,7 @@ def _read_batch(
     new_entries: dict[bytes, bytes | None] = {}
     while resume_key is not None and limit:
         page = yield from transaction.scan_page(resume_key, prefix_end(table.prefix), limit)
-        for row in decode_rows(page.rows, ()):
-            values = entry_values(row)
+        for values in entry_values(decode_rows(page.rows, ())):
             key = encoder.key(values)
             if key in new_entries:
                 raise _duplicate_key_error(table, index, encoder.value(values))

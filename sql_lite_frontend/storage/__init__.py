@@ -8,4 +8,5 @@ key_encoding.py         order-preserving key encoding and the layout of the SQL 
 row_encoding.py         the format of row values
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
+long_keys.py            the keys of index entries whose values are too long for a key
 """

@@ -260,6 +260,17 @@ class Table:
         """Return the positions of the columns that an entry of `index` stores in its value, in order."""
         return tuple(range(len(self.columns))) if index.is_primary else index.entry_columns
 
+    def key_column(self, index: Index, position: int) -> Column:
+        """Return the column at one of `index.entry_columns`. An expression is a column that is named by its text."""
+        if position < FIRST_EXPRESSION:
+            return self.columns[position]
+        expression = index.expressions[position - FIRST_EXPRESSION]
+        return Column(expression.text, expression.type, False)
+
+    def key_names(self, index: Index) -> str:
+        """Return the indexed columns and expressions, separated by commas."""
+        return ", ".join(self.key_column(index, each).name for each in index.columns)
+
     def positions_of(self, column_ids: Items[int]) -> tuple[int, ...]:
         """Return the positions of the columns with these ids."""
         ids = [each.id for each in self.columns]

@@ -5,6 +5,7 @@
 
 In both cases the value is a row (sql_lite_frontend/storage/row_encoding.py) of the indexed columns and the rest of the
 primary key. Readers therefore never decode keys, and values such as NUMERICs come back exactly as they were written.
+A key that would be too long is shortened (sql_lite_frontend/storage/long_keys.py).
 """
 
 from collections.abc import Callable, Sequence
@@ -12,11 +13,11 @@ from operator import itemgetter
 from typing import Any
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import encode_tuple
-from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.long_keys import stored_key
+from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
 Row = tuple[Any, ...]
@@ -40,22 +41,29 @@ def entry_layout(table: Table, index: Index) -> RowLayout:
     """Return the storage layout of an index's entry values."""
     if index.is_primary:
         return table.layout
-    return row_layout(tuple(table.columns[position].type for position in table.stored_columns(index)))
+    return row_layout(tuple(table.key_column(index, position).type for position in table.stored_columns(index)))
 
 
 def format_key(table: Table, columns: Sequence[int], values: Row) -> str:
     """Format key columns and their values for a message, as in `(a, b) = (1, 'x')`."""
+    return _format_values(table.column_names(columns), values)
+
+
+def _format_values(names: str, values: Row) -> str:
     texts = [repr(each) if isinstance(each, str | bytes) else str(each) for each in values]
     truncated = (each if len(each) <= SHOWN_CHARS_MAX else f"{each[:SHOWN_CHARS_MAX]}…" for each in texts)
-    return f"({table.column_names(columns)}) = ({', '.join(truncated)})"
+    return f"({names}) = ({', '.join(truncated)})"
 
 
 def format_stored_key(table: Table, index: Index, stored: bytes) -> str:
     """Format the key columns of a stored row or index entry, as `format_key` does."""
     stored_columns = table.stored_columns(index)
-    fields = [Field("", table.columns[each].type, False, position=stored_columns.index(each)) for each in index.columns]
+    fields = [
+        Field("", table.key_column(index, each).type, False, position=stored_columns.index(each))
+        for each in index.columns
+    ]
     (values,) = compile_decoder(entry_layout(table, index), fields, None)([(b"", stored)], ())
-    return format_key(table, index.columns, values)
+    return _format_values(table.key_names(index), values)
 
 
 class IndexEncoder:
@@ -66,15 +74,22 @@ class IndexEncoder:
         self._width = len(index.columns)
         self.prefix = table.index_prefix(index)
         self._layout = entry_layout(table, index)
+        self._decode: RowDecoder | None = None
 
     def key(self, values: Row) -> bytes:
-        """Return the entry's key. Raises 54000 if it is too long."""
+        """Return the key under which the entry is stored."""
+        return stored_key(self._full_key(values))
+
+    def full_keys(self, entries: KeyValues) -> list[bytes]:
+        """Return the keys that stored entries would have if keys had no size limit."""
+        if self._decode is None:
+            fields = [Field("", kind, True, position=position) for position, kind in enumerate(self._layout.types)]
+            self._decode = compile_decoder(self._layout, fields, None)
+        return list(map(self._full_key, self._decode(entries, ())))
+
+    def _full_key(self, values: Row) -> bytes:
         indexed = values[: self._width]
-        key = self.prefix + encode_tuple(indexed if self.index.unique and None not in indexed else values)
-        if is_key_too_long(key):
-            message = f"key of index {self.index.name} exceeds the limit of {KEY_BYTES_MAX} bytes"
-            raise SqlError("54000", message, hint="each zero byte counts as two bytes")
-        return key
+        return self.prefix + encode_tuple(indexed if self.index.unique and None not in indexed else values)
 
     def value(self, values: Row) -> bytes:
         """Return the entry's value."""

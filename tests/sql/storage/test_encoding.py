@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
-from argosy.sql.executor.scan import truncate_bound
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.key_encoding import (
     PRIMARY_INDEX_ID,
@@ -21,6 +20,7 @@ from argosy.sql.storage.key_encoding import (
     prefix_end,
     table_key,
 )
+from argosy.sql.storage.long_keys import widen_to_buckets
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
 
@@ -84,9 +84,10 @@ def test_keys_with_a_tuple_prefix_form_one_span(text, number):
 @given(st.binary(max_size=1_200), st.binary(max_size=1_200))
 def test_truncating_a_long_bound_widens_the_span(key, bound):
     key, bound = b"\x20" + key, b"\x20" + bound
-    assert truncate_bound(bound, round_up=False) <= bound <= truncate_bound(bound, round_up=True)
+    widened = widen_to_buckets(bound, bound)
+    assert widened[0] <= bound <= widened[1]
     for is_upper in (True, False):
-        truncated = truncate_bound(bound, is_upper)
+        truncated = widened[is_upper]
         assert len(truncated) + truncated.count(0) <= KEY_BYTES_MAX
 
 

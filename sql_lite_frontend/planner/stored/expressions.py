@@ -1,0 +1,26 @@
+"""Parsing and binding of the stored expressions that read one row of a table."""
+
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Any
+
+from argosy.sql.expression.nodes import Field
+from argosy.sql.parser.parser import parse
+from argosy.sql.planner.binder import Binder, Scope, no_hook
+
+PARSE_CACHE_SIZE = 512
+# The text before a stored expression when it is parsed. The locations in its AST include it.
+EXPRESSION_PREFIX = "SELECT "
+
+
+@lru_cache(PARSE_CACHE_SIZE)
+def parse_stored_expression(text: str) -> Any:
+    """Return the AST of an expression's source text."""
+    return parse(EXPRESSION_PREFIX + text).statement.outputs[0].expression
+
+
+def row_binder(fields: Sequence[Field]) -> Binder:
+    """Return a binder for immutable expressions over the fields of one table."""
+    scope = Scope()
+    scope.add_table(fields[0].table, fields)
+    return Binder(scope, (), {}, no_hook)

@@ -1,0 +1,51 @@
+"""The values of index entries, which partial and expression indexes compute from their stored text.
+
+The text never qualifies a column, so it can be bound to the fields of a table under any alias.
+"""
+
+from collections.abc import Callable, Sequence
+
+from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
+from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.planner.binder import to_client_type
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, Table
+from argosy.sql.storage.index_entries import tuple_getter
+
+
+def bind_index_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, ...]:
+    """Return the expressions of an index over the fields of its table."""
+    binder = row_binder(fields)
+    return tuple(to_client_type(binder.bind(parse_stored_expression(each.text))) for each in index.expressions)
+
+
+def bind_index_predicate(index: Index, fields: Sequence[Field]) -> Expression | None:
+    """Return the condition of a partial index over the fields of its table, or None for any other index."""
+    return row_binder(fields).bind_condition(parse_stored_expression(index.predicate)) if index.predicate else None
+
+
+def key_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, ...]:
+    """Return the field or expression of each of `index.entry_columns`."""
+    computed = bind_index_expressions(index, fields)
+    return tuple(
+        fields[each] if each < FIRST_EXPRESSION else computed[each - FIRST_EXPRESSION] for each in index.entry_columns
+    )
+
+
+def compile_entries(table: Table, index: Index, positions: Sequence[int] | None = None) -> Callable[[Rows], Rows]:
+    """Return a function from rows to the values of their entries. A partial index has none for some rows.
+
+    The rows start with the columns at `positions`, which include `index.source_columns`. None means all columns.
+    """
+    positions = range(len(table.columns)) if positions is None else positions
+    if index.is_plain:
+        values = tuple_getter([positions.index(each) for each in index.entry_columns])
+        return lambda rows: list(map(values, rows))
+    fields = table_fields(table)
+    inputs = [fields[each] for each in positions]
+    project, predicate = compile_projection(key_expressions(index, fields), inputs), bind_index_predicate(index, fields)
+    if predicate is None:
+        return lambda rows: project(rows, ())
+    select = compile_filter(predicate, inputs)
+    return lambda rows: project(select(rows, ()), ())

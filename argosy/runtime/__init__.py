@@ -6,6 +6,7 @@
 - `attach`: access to the node that already runs on a data directory.
 - `embedded`: the synchronous API over a node in the caller's process.
 - `remote`: a client's connection to a cluster, and the synchronous API over it.
+- `closing`: the last work of a sync database before its driver stops.
 - `seeds`: the check that all of a client's addresses lead to one cluster.
 - `local_node`: startup and shutdown of a node in this process.
 - `wiring`: assembly of a node's store, state machines, services and background tasks.

@@ -14,6 +14,7 @@ from argosy.node.base.config import NodeSettings
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
+from argosy.runtime.closing import open_database
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
@@ -36,6 +37,7 @@ def open_blocking(options: NodeOptions, nearest: bool, timeout: float) -> Iterat
     driver = BlockingDriver(node.event_loop)
     try:
         driver.start()
-        yield Database(make_core(node, nearest, timeout), driver)
+        with open_database(make_core(node, nearest, timeout), driver) as database:
+            yield database
     finally:
         driver.close(node.close)

@@ -1,7 +1,7 @@
 """A client's connection to a cluster, and the synchronous API over it.
 
-`ClusterConnection` joins the I/O-free `Client` (`txn/client/client.py`) to real sockets. There is no background thread:
-one of the calling threads polls the sockets for all of them (`node/drivers/blocking.py`).
+`ClusterConnection` joins the I/O-free `Client` (`txn/client/client.py`) to real sockets. One of the calling threads
+polls the sockets for all of them (`node/drivers/blocking.py`). A background thread starts only to keep leases alive.
 """
 
 import os
@@ -27,6 +27,7 @@ from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.ranges.routing.range_cache import RangeCache
+from argosy.runtime.closing import open_database
 from argosy.runtime.seeds import SeedCheck
 from argosy.txn.client.client import SEED_NODE, Client
 from argosy.txn.client.database import KvDatabase
@@ -78,6 +79,7 @@ class ClusterConnection:
         self.client = Client(seeds, random.Random(os.urandom(16)).random, via_relay=isinstance(addresses, Path))
         self.transport = Transport(self._hello, contexts, self._resolver, self._on_transport_event)
         self.core = KvDatabase(self.client.router, timeout=timeout or OPERATION_TIMEOUT_SECONDS, nearest=nearest)
+        self.core.context.clock = self.clock.now
         self.dial_failures: dict[int, str] = {}  # failure reasons by connection id, until a node answers
         self._seed_check: SeedCheck | None = None
         self._needs_seed_check = len(seeds) > 1
@@ -237,9 +239,11 @@ def connect_blocking(make_connection: Callable[[], ClusterConnection]) -> Iterat
     """Connect to a cluster and yield its `Database`. Raises `AddressError` or `Unavailable` on failure."""
     connection = make_connection()
     driver = BlockingDriver(connection, INHERITED_MESSAGE)
+    connection.core.context.keep_running = driver.start
     try:
         driver.run(connection.admin_request(GetTimestamps(1), connection.connect_timeout))
-        yield Database(connection.core, driver)
+        with open_database(connection.core, driver) as database:
+            yield database
     finally:
         driver.close(connection.close)
 

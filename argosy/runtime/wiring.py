@@ -29,6 +29,7 @@ from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
+from argosy.txn.leases.reaper import LeaseKeeper
 from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
 
 FIRST_NODE = 1
@@ -86,6 +87,7 @@ def build_store(
     leader_task = _placement_leader_task(
         controller, SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
     )
+    lease_keeper = LeaseKeeper(router, settings.clock_rate_error)
     # These methods are bound once, because every range stores them.
     resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps
 
@@ -99,7 +101,7 @@ def build_store(
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
             _learn_member_addresses(range_cache, catalog)
             return catalog
-        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps)
+        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, lease_keeper)
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services}
     hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)

@@ -54,6 +54,7 @@ class ReadyCluster:
         self.cluster = simulation.cluster
         (self.client,) = simulation.clients
         self.core = Core(self.client.client.router)
+        self.core.context.clock = self.client.stepper.now
         self._advancing = False
         self._closed = False
         self._error: BaseException | None = None

@@ -9,7 +9,7 @@ The driver uses flat combining. The thread that gets the lock is the combiner. I
 arrive meanwhile, runs the loop until its own coroutine ends, and hands the lock to a thread that still waits. A single
 caller therefore never switches threads, and runs no loop iteration for a coroutine that does not wait.
 
-A client's connection is driven in the same way but without the daemon, because it has no work between calls.
+A client's connection is driven in the same way but starts the daemon only once it has work between calls.
 """
 
 import sys
@@ -163,8 +163,9 @@ class BlockingDriver:
         fork_registry.add(self)
 
     def start(self) -> None:
-        """Start the daemon thread."""
-        self._daemon.start()
+        """Start the daemon thread, unless it has been started. Call this before any call, or from a coroutine."""
+        if self._daemon.ident is None and not self._closed.is_set():
+            self._daemon.start()
 
     @uninterruptible
     def run(self, coroutine: Coro[T]) -> T:

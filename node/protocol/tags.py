@@ -219,3 +219,11 @@ class Tag:
     AMBIGUOUS_COMMIT: Final = 178
     GET_CONFLICT_KEY: Final = 200
     CONFLICT_KEY_RESPONSE: Final = 201
+
+    # txn/leases/requests.py
+    GRANT_LEASE: Final = 220
+    KEEP_LEASES_ALIVE: Final = 221
+    EXPIRE_LEASES: Final = 222
+    LEASE_GRANTED: Final = 223
+    LEASE_EXISTS: Final = 224
+    LEASE_STATUS: Final = 225

@@ -34,6 +34,10 @@ CLIENT_TAGS: Final = frozenset(
         Tag.ONE_PHASE_COMMIT,
         Tag.COMMIT_REQUEST,
         Tag.COMMIT_CHUNK,
+        # TTL leases
+        Tag.GRANT_LEASE,
+        Tag.KEEP_LEASES_ALIVE,
+        Tag.EXPIRE_LEASES,
         # Recovery of a commit's outcome
         Tag.ROLLBACK_KEY,
         Tag.PUT_TXN_RECORD,

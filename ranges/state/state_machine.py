@@ -79,6 +79,16 @@ def pack_entry_header(range_version: int, commit_ts: int = 0, request_ts: int = 
     return _ENTRY_HEADER.pack(commit_ts, request_ts, range_version, extra_count)
 
 
+class LeaderObserver:
+    """An upper layer that keeps state of its own on a range's leader. This base class keeps none."""
+
+    def on_lead(self, machine: "RangeStateMachine") -> None:
+        """Note that a leader begins to serve its span: after an election, a change of the span, or a freeze."""
+
+
+NO_OBSERVER: Final = LeaderObserver()
+
+
 class RangeStateMachine:
     """The `StateMachine` of one range, over MVCC rows.
 
@@ -112,6 +122,7 @@ class RangeStateMachine:
         "finished_merge_id",
         "frozen_merge_id",
         "group_id",
+        "leader_observer",
         "leader_state",
         "merge_target",
         "min_start_ts",
@@ -129,10 +140,12 @@ class RangeStateMachine:
         machine_state: bytes,
         resolve_intent: Callable[[Intent], Coro[None]],
         get_timestamp: Callable[[], Coro[int | None]],
+        leader_observer: LeaderObserver = NO_OBSERVER,
     ) -> None:
         self.group_id = group_id
         self.mvcc = MvccStorage(view)
         self.leader_state: RangeLeaderState | None = None
+        self.leader_observer = leader_observer
         self.configuration = EMPTY_CONFIGURATION
         self._resolve_intent = resolve_intent
         self._get_timestamp = get_timestamp
@@ -164,6 +177,8 @@ class RangeStateMachine:
         self._size_finder: SplitKeyFinder | None = None
         self._load_finder: LoadSplitKeyFinder | None = None
         self._split_sibling: RangeDescriptor | None = None
+        if self.leader_state is not None:
+            self.leader_observer.on_lead(self)
 
     def encode_state(self) -> bytes:
         """Encode the durable state apart from the rows."""
@@ -243,6 +258,7 @@ class RangeStateMachine:
         leader_state = RangeLeaderState()
         self.leader_state = leader_state
         self._background_tasks = [self._enable_writes(leader_state)]
+        self.leader_observer.on_lead(self)
 
     def on_step_down(self) -> None:
         """Discard the leader state."""
@@ -250,8 +266,12 @@ class RangeStateMachine:
         self._load_finder = None
         self._background_tasks = ()
 
+    def start_leader_task(self, task: Coro[Any]) -> None:
+        """Have the replica start a coroutine once it has finished its current request or entry."""
+        self._background_tasks = [*self._background_tasks, task]
+
     def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
-        """Return the coroutine that enables writes, once per term."""
+        """Return the coroutines that have not been started yet. The first of each term enables writes."""
         tasks, self._background_tasks = self._background_tasks, ()
         return tasks
 
@@ -442,6 +462,8 @@ class RangeStateMachine:
         self.finished_merge_id = max(self.finished_merge_id, merge_id)
         if self.frozen_merge_id == merge_id:
             self.frozen_merge_id = self.merge_target = 0
+            if self.leader_state is not None:
+                self.leader_observer.on_lead(self)
         self._state_version += 1
 
     def commit_merge(

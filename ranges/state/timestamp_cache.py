@@ -94,6 +94,7 @@ class RangeLeaderState:
     - No write is admitted until the low-water mark is initialized and `writes_enabled` is set (rule L2).
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
     - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
+    - `ttl_leases` holds the deadlines of the TTL leases in the range (`txn/leases/table.py`), or None.
     """
 
     __slots__ = (
@@ -104,6 +105,7 @@ class RangeLeaderState:
         "low_water_mark",
         "merge_entries_in_flight",
         "parked",
+        "ttl_leases",
         "writes_enabled",
     )
 
@@ -111,6 +113,7 @@ class RangeLeaderState:
         self.low_water_mark = 0
         self.merge_entries_in_flight = 0
         self.writes_enabled = False
+        self.ttl_leases: object = None
         self.in_flight: dict[bytes, list[int]] = {}
         # Used as a set. An empty set takes four times as much memory, and every range has one.
         self.parked: dict[tuple[Any, ...], None] = {}

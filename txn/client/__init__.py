@@ -6,6 +6,7 @@
 - `range_delete`: deletion of a span, in one transaction or in batches.
 - `transaction`: `KvTransaction`, the operations of one attempt on one keyspace.
 - `txn_state`: an attempt's timestamps, read set and write buffer, and the queries that read its snapshot.
+- `context`: the hooks through which higher packages extend a connection and its transactions.
 - `savepoint`: the undo log of the write buffer.
 - `committer`: one-phase and two-phase commit, and the mapping from replies to outcomes.
 - `keyspace`: key prefixes, and the size limits of keys and values.

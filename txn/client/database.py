@@ -16,6 +16,7 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.autocommit import AutocommitWriter, check_amount, check_version
 from argosy.txn.client.committer import TxnCommitter, TxnIdGenerator, read_error
+from argosy.txn.client.context import ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.replica_selector import ReplicaSelector
@@ -65,6 +66,7 @@ class KvDatabase:
         self.router = router
         self.keyspace = Keyspace(space)
         self.timeout = timeout
+        self.context = ConnectionContext(router.now)
         self._txn_ids = TxnIdGenerator(router.rng)
         self._committer = TxnCommitter(router, self._txn_ids)
         self._writer = AutocommitWriter(router, self._txn_ids, self._committer)
@@ -243,7 +245,8 @@ class KvDatabase:
     def begin(self, priority: int = 0) -> KvTransaction:
         """Begin a transaction. A retry passes the `priority` of the previous attempt."""
         send = self._call_nearest if self._nearest else None
-        return KvTransaction(TxnState(self.router, self.timeout, priority, 0, send), self._committer, self.keyspace)
+        state = TxnState(self.router, self.timeout, priority, 0, send)
+        return KvTransaction(state, self._committer, self.keyspace, self)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
         """Begin a read-only transaction that reads from the nearest replica (`txn/client/replica_selector.py`).
@@ -259,7 +262,8 @@ class KvDatabase:
         else:
             snapshot_ts = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
         send = self._call_nearest if read_ts is None and not staleness else self._call_stale
-        return KvTransaction(TxnState(self.router, self.timeout, 0, snapshot_ts, send), self._committer, self.keyspace)
+        state = TxnState(self.router, self.timeout, 0, snapshot_ts, send)
+        return KvTransaction(state, self._committer, self.keyspace, self)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order, from one snapshot."""

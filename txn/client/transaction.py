@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import index
-from typing import Any, Final, SupportsIndex, TypeVar
+from typing import TYPE_CHECKING, Any, Final, SupportsIndex, TypeVar
 
 from sortedcontainers import SortedDict
 
@@ -16,6 +16,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
 from argosy.txn.client.committer import CommitSet, TxnCommitter, coalesce_spans
+from argosy.txn.client.context import CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.txn_state import NO_WRITES, TxnState
@@ -30,6 +31,9 @@ from argosy.txn.protocol.replies import ScanResponse
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import VersionedRead
+
+if TYPE_CHECKING:
+    from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
 Row = tuple[bytes, bytes]
@@ -51,14 +55,29 @@ class ScanPage:
 class KvTransaction:
     """One attempt of a transaction, as seen from one keyspace. `TxnState` holds its state and lists the invariants."""
 
-    def __init__(self, state: TxnState, committer: TxnCommitter, keyspace: Keyspace) -> None:
+    def __init__(self, state: TxnState, committer: TxnCommitter, keyspace: Keyspace, database: "KvDatabase") -> None:
+        self.database = database  # the database that began the transaction, whose keyspace may be another
         self._state = state
         self._committer = committer
         self._keyspace = keyspace
 
     def in_keyspace(self, space: bytes) -> "KvTransaction":
         """Return a view of this transaction on another keyspace. Reads, writes, savepoints and commit are shared."""
-        return KvTransaction(self._state, self._committer, Keyspace(space))
+        return KvTransaction(self._state, self._committer, Keyspace(space), self.database)
+
+    def range_key(self, key: bytes) -> bytes:
+        """Return the range key of a key in this view's keyspace. Raises BadInput."""
+        return self._keyspace.range_key(key)
+
+    @property
+    def commit_hook(self) -> CommitHook | None:
+        """The work that the transaction has deferred until its commit, if any."""
+        return self._state.commit_hook
+
+    def set_commit_hook(self, hook: CommitHook) -> None:
+        """Defer work until the commit. A transaction has at most one hook."""
+        assert self._state.commit_hook is None, "the transaction already has a commit hook"
+        self._state.commit_hook = hook
 
     @property
     def start_ts(self) -> int:
@@ -107,6 +126,9 @@ class KvTransaction:
         if state.savepoint is not None:
             state.savepoint.record(new_writes, writes)
         writes.update(new_writes)
+        if state.commit_hook is not None:
+            for key in new_writes:
+                state.commit_hook.on_write(key)
 
     @property
     def has_writes(self) -> bool:
@@ -160,6 +182,8 @@ class KvTransaction:
         if state.savepoint is not None:
             state.savepoint.record((key,), writes)
         writes[key] = value
+        if state.commit_hook is not None:
+            state.commit_hook.on_write(key)
 
     def _mutable_writes(self) -> Any:
         """Return the write buffer, allocating it on first use."""
@@ -196,6 +220,10 @@ class KvTransaction:
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order. Ranges are read in parallel."""
         return self._state.get_many(self._keyspace, keys)
+
+    def forget_read(self, key: bytes) -> None:
+        """Remove a point read from the read set. The caller must have another reason why its commit is valid."""
+        self._state.reads.pop(self._keyspace.range_key(key), None)
 
     def get_versioned(self, key: bytes) -> Coro[tuple[bytes | None, int]]:
         """Return the value of `key` and its version, or (None, 0) if it does not exist (rule K1).
@@ -372,6 +400,8 @@ class KvTransaction:
         """
         state = self._state
         state.require_open()
+        if state.commit_hook is not None:
+            yield from state.commit_hook.before_commit(self)
         state.finished = True
         if state.write_bytes > WRITE_SET_KEY_BYTES_MAX and sum(map(len, state.writes)) > WRITE_SET_KEY_BYTES_MAX:
             raise BadInput(

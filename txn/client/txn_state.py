@@ -14,6 +14,7 @@ from argosy.ranges.routing.batching import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
 from argosy.txn.client.committer import coalesce_spans, read_error
+from argosy.txn.client.context import CommitHook
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
@@ -60,6 +61,7 @@ class TxnState:
         self.writes: Any = NO_WRITES
         self.write_bytes = 0
         self.savepoint: Savepoint | None = None  # set while `KvTransaction.with_savepoint` runs
+        self.commit_hook: CommitHook | None = None
         self.reads: dict[bytes, None] = {}
         self.spans: list[tuple[bytes, bytes]] = []
         self.scanned_rows = 0  # the number of rows found in `spans`

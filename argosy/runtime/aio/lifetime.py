@@ -1,11 +1,11 @@
 """Opening and closing of the async API's embedded node or connection, under either library.
 
-Closing never awaits, so it completes even in a task that is being cancelled.
+Closing awaits nothing that it depends on, so it completes even in a task that is being cancelled.
 """
 
 import os
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, suppress
 from dataclasses import replace
 from functools import partial
 from types import TracebackType
@@ -13,6 +13,7 @@ from typing import Generic, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.config import NodeSettings
+from argosy.node.base.errors import NodeError
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime.aio.host import Host
 from argosy.runtime.aio.runner import TaskRunner
@@ -20,6 +21,7 @@ from argosy.runtime.embedded import make_core
 from argosy.runtime.join import JoinPending, JoinRetries
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.runtime.remote import ClusterConnection
+from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
 
@@ -60,7 +62,8 @@ async def open_node(
     node = await _start_node(options, host)
     completed = False
     with closing(node), host.block_scope() as cancel, closing(TaskRunner(node.event_loop, host, cancel)) as runner:
-        yield AsyncDatabase(make_core(node, nearest, operation_seconds), runner)
+        async with _open_database(make_core(node, nearest, operation_seconds), runner) as database:
+            yield database
         completed = True
     if not completed:  # The node's failure has cancelled the block.
         raise runner.stop_error()
@@ -84,8 +87,22 @@ async def _start_node(options: NodeOptions, host: Host) -> LocalNode:
 async def open_connection(make_connection: Callable[[], ClusterConnection], host: Host) -> AsyncIterator[AsyncDatabase]:
     """Connect to a cluster and yield its database. Raises `AddressError` or `Unavailable` on failure."""
     connection = make_connection()
-    async with connected_runner(connection, host) as runner:
-        yield AsyncDatabase(connection.core, runner)
+    async with connected_runner(connection, host) as runner, _open_database(connection.core, runner) as database:
+        yield database
+
+
+@asynccontextmanager
+async def _open_database(core: KvDatabase, runner: TaskRunner) -> AsyncIterator[AsyncDatabase]:
+    """Yield the database, and at the end run its closing work if that is possible (`argosy/runtime/closing.py`)."""
+    try:
+        yield AsyncDatabase(core, runner)
+    except GeneratorExit:  # A generator that is being finalized must not await.
+        core.context.on_close = None
+        raise
+    finally:
+        if core.context.on_close is not None and runner.unreported_failure is None:
+            with suppress(NodeError, RuntimeError):
+                await runner.run(core.context.on_close())
 
 
 @asynccontextmanager

@@ -78,6 +78,7 @@ class SimClient(SimProcess):
         self.client = Client(seeds, Random(world.rng.random()).random, CLUSTER_ID)
         nearest = Random(f"{name} of {world.seed}").random() < FOLLOWER_READ_PROBABILITY
         self.database = KvDatabase(self.client.router, timeout=world.rng.choice(DEADLINE_SECONDS), nearest=nearest)
+        self.database.context.clock = self.stepper.now
         self.start(self.client)
 
     def hello(self) -> Hello:

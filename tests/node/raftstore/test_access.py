@@ -55,6 +55,7 @@ CLIENT_REQUESTS = {
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
+    *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
 }
 NODE_REQUESTS = {
     *(

@@ -1,0 +1,41 @@
+"""The hooks through which higher packages extend a connection and its transactions."""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from argosy.node.base.coroutine import Coro
+
+if TYPE_CHECKING:
+    from argosy.txn.client.transaction import KvTransaction
+
+
+def _do_nothing() -> None:
+    pass
+
+
+class ConnectionContext:
+    """The state that the databases of all keyspaces of one connection share. The runtime sets the first two fields.
+
+    - `clock` returns the present time on the router's clock. `Router.now` may instead be the time of the last step.
+    - `keep_running` makes the driver run background coroutines between the application's calls, from then on.
+    - `on_close`, if set, is work that the runtime runs before it closes the connection. It must end soon.
+    - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
+    """
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self.clock = clock
+        self.keep_running: Callable[[], None] = _do_nothing
+        self.on_close: Callable[[], Coro[None]] | None = None
+        self.leases: object = None
+
+
+class CommitHook:
+    """Work that a transaction defers until its commit."""
+
+    def on_write(self, range_key: bytes) -> None:
+        """Note that the transaction has buffered another write or delete."""
+        raise NotImplementedError
+
+    def before_commit(self, transaction: "KvTransaction") -> Coro[None]:
+        """Read and write in the transaction, which is about to commit. An exception prevents the commit."""
+        raise NotImplementedError

@@ -1,0 +1,124 @@
+"""Writes of keys that are deleted when a lease ends (rules E5 and E7).
+
+A transaction writes its attachment rows only when it commits, because the last write of each key decides.
+"""
+
+from collections import Counter
+from functools import partial
+
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import COORDINATION_SPACE
+from argosy.txn.client.autocommit import check_version
+from argosy.txn.client.context import CommitHook
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.records import (
+    attachment_key,
+    check_lease_id,
+    check_ttl,
+    cleanup_marker_key,
+    record_key,
+    unpack_record,
+)
+from argosy.txn.leases.renewal import expired_error
+from argosy.txn.protocol.errors import Aborted, VersionMismatch
+
+
+class _Attachments(CommitHook):
+    """The keys of one transaction whose last write had a lease or a TTL, by range key."""
+
+    def __init__(self) -> None:
+        self.lease_by_key: dict[bytes, int] = {}
+        self.ttl_by_key: dict[bytes, float] = {}
+        self._live: set[int] = set()
+
+    def on_write(self, range_key: bytes) -> None:
+        """Forget the lease or TTL of the key's earlier write."""
+        self.lease_by_key.pop(range_key, None)
+        self.ttl_by_key.pop(range_key, None)
+
+    def is_live(self, transaction: KvTransaction, lease_id: int) -> Coro[bool]:
+        """Return whether a lease is live, and make the commit fail if the lease is cleaned up before it."""
+        if lease_id in self._live:
+            return True
+        view, client = transaction.in_keyspace(COORDINATION_SPACE), lease_client(transaction.database)
+        record = unpack_record((yield from view.get(record_key(lease_id))))
+        if record is not None:
+            is_live = not record.expired
+        else:  # The lease may be younger than the snapshot, and reading its record would then conflict (rule E7).
+            view.forget_read(record_key(lease_id))
+            yield from view.get(cleanup_marker_key(lease_id))
+            is_live = bool((yield from client.inspect([lease_id])))
+        if is_live:
+            self._live.add(lease_id)
+        else:
+            client.forget(lease_id)
+        return is_live
+
+    def before_commit(self, transaction: KvTransaction) -> Coro[None]:
+        """Check the leases, and write the attachment rows. Raises LeaseExpired."""
+        client = lease_client(transaction.database)
+        lease_by_ttl: dict[float, int] = {}
+        for ttl, count in Counter(self.ttl_by_key.values()).items():
+            lease_by_ttl[ttl] = yield from client.lease_for_ttl(ttl, count)
+        for lease_id in lease_by_ttl.values():
+            if not (yield from self.is_live(transaction, lease_id)):
+                raise Aborted("transaction aborted because the lease for its keys with a TTL has ended; retry it")
+        for lease_id, count in Counter(self.lease_by_key.values()).items():
+            if not (yield from self.is_live(transaction, lease_id)):
+                raise expired_error(lease_id)
+            yield from client.count_attachments(lease_id, count)
+        lease_by_key = self.lease_by_key | {key: lease_by_ttl[ttl] for key, ttl in self.ttl_by_key.items()}
+        transaction.in_keyspace(COORDINATION_SPACE).write_many(
+            {attachment_key(lease_id, key): key for key, lease_id in lease_by_key.items()}
+        )
+
+
+def _attachments_of(transaction: KvTransaction) -> _Attachments:
+    hook = transaction.commit_hook
+    if not isinstance(hook, _Attachments):
+        hook = _Attachments()
+        transaction.set_commit_hook(hook)
+    return hook
+
+
+def attach(transaction: KvTransaction, key: bytes, value: bytes, lease_id: int) -> Coro[None]:
+    """Write a key of the transaction's key space, attached to a lease. Raises LeaseExpired."""
+    if not (yield from _attachments_of(transaction).is_live(transaction, check_lease_id(lease_id))):
+        raise expired_error(lease_id)
+    put_expiring(transaction, key, value, lease_id)
+
+
+def put_expiring(transaction: KvTransaction, key: bytes, value: bytes, lease_id: int = 0, ttl: float = 0.0) -> None:
+    """Buffer the write of a key with either a lease or a TTL. Only the commit checks the lease and starts the TTL."""
+    lease_id, ttl = (check_lease_id(lease_id), 0.0) if lease_id else (0, check_ttl(ttl))
+    transaction.put(key, value)
+    attachments, range_key = _attachments_of(transaction), transaction.range_key(key)
+    if lease_id:
+        attachments.lease_by_key[range_key] = lease_id
+    else:
+        attachments.ttl_by_key[range_key] = ttl
+
+
+def commit_expiring(
+    database: KvDatabase, key: bytes, value: bytes, lease_id: int = 0, ttl: float = 0.0, if_version: int | None = None
+) -> Coro[int]:
+    """Write a key with either a lease or a TTL in a transaction of its own, and return its version.
+
+    Raises VersionMismatch unless the key has `if_version`, and LeaseExpired.
+    """
+    expected = None if if_version is None else check_version(if_version)
+    transaction = yield from database.run(partial(_put_if, key, value, lease_id, ttl, expected))
+    return transaction.timestamp
+
+
+def _put_if(
+    key: bytes, value: bytes, lease_id: int, ttl: float, if_version: int | None, transaction: KvTransaction
+) -> Coro[KvTransaction]:
+    if if_version is not None:
+        current, version = yield from transaction.get_versioned(key)
+        if version != if_version:
+            raise VersionMismatch(current, version)
+    put_expiring(transaction, key, value, lease_id, ttl)
+    return transaction

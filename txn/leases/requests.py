@@ -1,0 +1,250 @@
+"""The commands and queries of TTL leases, and their replies (rules E1, E2 and E4)."""
+
+from collections.abc import Sequence
+from struct import pack
+from typing import ClassVar
+
+from argosy.node.base.codec import Message
+from argosy.node.protocol.messages import Done, Refused
+from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.state.mvcc import decode_intent
+from argosy.ranges.state.requests import RangeCommand, RangeQuery
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.timestamp_cache import RangeLeaderState
+from argosy.txn.evaluation.put import admit_put, apply_put
+from argosy.txn.leases.records import (
+    LEASE_ID_MAX,
+    LEASES_PER_MESSAGE_MAX,
+    LEASES_PER_RANGE_MAX,
+    LeaseRecord,
+    is_valid_ttl_ms,
+    record_range_key,
+)
+from argosy.txn.leases.table import LeaseTable, stored_record, table_of
+from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.replies import Committed
+from argosy.txn.protocol.validation import is_valid_txn_id, require
+from argosy.txn.requests.put import batch_puts
+
+# The client that revokes a lease also cleans up. The leader waits this long, so that the two rarely conflict.
+REVOKER_GRACE_SECONDS = 1.0
+
+
+class LeaseIdInUse(BadInput):
+    """The id that the caller chose for a new lease belongs to another lease."""
+
+
+class LeaseGranted(Message, frozen=True, tag=Tag.LEASE_GRANTED):
+    """The record is written. `rate_error` is the bound on the error of each clock's rate, ρ in rule E3."""
+
+    rate_error: float
+
+
+class LeaseExists(Message, frozen=True, tag=Tag.LEASE_EXISTS):
+    """Another lease has the requested id. Nothing was written."""
+
+
+class LeaseStatus(Message, frozen=True, tag=Tag.LEASE_STATUS):
+    """The TTL of each requested lease in milliseconds, or 0 if it is not live.
+
+    `remaining_ms` is the time until each deadline. It is empty after a renewal, when it would equal the TTL.
+    """
+
+    ttl_ms: tuple[int, ...]
+    remaining_ms: tuple[int, ...]
+    rate_error: float
+
+
+def _require_valid_ids(lease_ids: Sequence[int]) -> None:
+    require(
+        0 < len(lease_ids) <= LEASES_PER_MESSAGE_MAX
+        and lease_ids[0] > 0
+        and lease_ids[-1] <= LEASE_ID_MAX
+        and list(lease_ids) == sorted(set(lease_ids)),
+        f"a request needs between 1 and {LEASES_PER_MESSAGE_MAX} valid lease ids in ascending order",
+    )
+
+
+def _are_within(lease_ids: Sequence[int], start: bytes, end: bytes) -> bool:
+    return start <= record_range_key(lease_ids[0]) and record_range_key(lease_ids[-1]) < end
+
+
+def _active_table(machine: RangeStateMachine) -> LeaseTable:
+    table = table_of(machine)
+    assert table is not None, f"the leader of group {machine.group_id} holds lease records, but has no lease table"
+    return table
+
+
+class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
+    """An autocommit put (rule C2a) of a live record, unless the id has one (rule E1).
+
+    Replies: LeaseGranted, LeaseExists, Refused, or the rejections of `Put`.
+    """
+
+    txn_id: bytes
+    created_ts: int
+    lease_id: int
+    ttl_ms: int
+    needs_timestamp: ClassVar[bool] = True
+    row_count: ClassVar[int] = 1
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(is_valid_txn_id(self.txn_id) and self.created_ts >= 0, "a grant has an invalid id or timestamp")
+        require(is_valid_ttl_ms(self.ttl_ms), "a lease's TTL must be between 1 second and ten years")
+        _require_valid_ids((self.lease_id,))
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether the record is in [start, end)."""
+        return _are_within((self.lease_id,), start, end)
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Admit the grant like a put, but in a log entry of its own."""
+        if len(_active_table(machine).entries) >= LEASES_PER_RANGE_MAX:
+            return Answer(Refused(f"too many leases (the limit is {LEASES_PER_RANGE_MAX}); let more keys share one"))
+        outcome = admit_put(machine, request, self.created_ts, record_range_key(self.lease_id), batch_puts)
+        return Proposal(outcome.header) if isinstance(outcome, Proposal) else outcome
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Write the record. A repeated attempt gets the same reply, and never revives the lease."""
+        key, record = record_range_key(self.lease_id), LeaseRecord(False, self.ttl_ms)
+        is_repeat = machine.mvcc.find_commit_ts(key, self.txn_id, self.created_ts) > 0
+        if not is_repeat and stored_record(machine, self.lease_id)[0] is not None:
+            return ApplyResult(LeaseExists())
+        result = apply_put(machine, self.txn_id, self.created_ts, key, record.pack(), commit_ts, request_ts)
+        table = table_of(machine)
+        if type(result.reply) is not Committed or table is None:  # Only the leader's reply is ever sent.
+            return result
+        if not is_repeat:
+            table.add(self.lease_id, record)
+            table.counters.granted += 1
+        return ApplyResult(LeaseGranted(table.rate_error))
+
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+        """Unregister the in-flight write, and return its key if it has waiters."""
+        key = record_range_key(self.lease_id)
+        return (key,) if leader_state.release_write(key, commit_ts) else ()
+
+
+class KeepLeasesAlive(RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIVE):
+    """A query that gives each live lease a full TTL from now on, without a log write (rule E2).
+
+    If `renew` is false, it only reports the deadlines. The reply is LeaseStatus.
+    """
+
+    lease_ids: tuple[int, ...]
+    renew: bool
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _require_valid_ids(self.lease_ids)
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all records are in [start, end)."""
+        return _are_within(self.lease_ids, start, end)
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Renew the leases, and answer once none of their records has an in-flight write.
+
+        The renewal comes first, so that one lease that is being expired does not endanger the others.
+        """
+        table, in_flight = _active_table(machine), machine.active_leader_state.in_flight
+        live = [None if entry is None or entry.expired else entry for entry in map(table.find, self.lease_ids)]
+        if self.renew:
+            for entry in filter(None, live):
+                entry.deadline = now + entry.ttl_ms / 1000
+        if in_flight:
+            for key in map(record_range_key, self.lease_ids):
+                if key in in_flight:
+                    return machine.wait_for_write(key)
+        ttl_ms = tuple([0 if entry is None else entry.ttl_ms for entry in live])
+        if self.renew:
+            table.counters.renewed += len(ttl_ms) - ttl_ms.count(0)
+            return Answer(LeaseStatus(ttl_ms, (), table.rate_error))
+        remaining_ms = [0 if entry is None else max(0, int((entry.deadline - now) * 1000)) for entry in live]
+        return Answer(LeaseStatus(ttl_ms, tuple(remaining_ms), table.rate_error))
+
+
+class ExpireLeases(RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
+    """A command that marks each lease as expired whose record is live and has the given version (rule E4).
+
+    Unless `revoke` is set, leases whose deadline has not passed are left alone. The entry header holds a commit
+    timestamp for each lease, or 0 for one that is left alone. The reply is Done in either case.
+    """
+
+    lease_ids: tuple[int, ...]
+    versions: tuple[int, ...]
+    revoke: bool
+    needs_timestamp: ClassVar[bool] = True
+    only_deletes: ClassVar[bool] = True  # It leads to free space, and a lock must be released on a full disk too.
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _require_valid_ids(self.lease_ids)
+        require(len(self.versions) == len(self.lease_ids), "an expiry needs one version for each lease")
+
+    @property
+    def row_count(self) -> int:  # type: ignore[override]
+        """The number of rows that it may change (node/admission/disk.py)."""
+        return len(self.lease_ids)
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all records are in [start, end)."""
+        return _are_within(self.lease_ids, start, end)
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Check the deadlines and register the in-flight writes in one step, so that no keep-alive comes between."""
+        table, leader_state = _active_table(machine), machine.active_leader_state
+        key_commit_ts = []
+        for lease_id in self.lease_ids:
+            entry, key = table.find(lease_id), record_range_key(lease_id)
+            if entry is None or entry.expired or not (self.revoke or entry.deadline <= now):
+                key_commit_ts.append(0)
+                continue
+            row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
+            if row is not None:
+                return machine.wait_for_intent(decode_intent(key, row))
+            key_commit_ts.append(leader_state.choose_commit_ts(key, request.ts, request.ts, latest_ts))
+        if not any(key_commit_ts):
+            return Answer(Done())
+        for lease_id, commit_ts in zip(self.lease_ids, key_commit_ts, strict=True):
+            if commit_ts:
+                leader_state.register_write(record_range_key(lease_id), commit_ts)
+        return machine.propose(request, 0, key_commit_ts)
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Rewrite the records that are unchanged, unless garbage collection has passed the request (rule F4)."""
+        if request_ts > machine.min_start_ts:
+            for lease_id, version, write_ts in zip(self.lease_ids, self.versions, key_commit_ts, strict=True):
+                if write_ts > version:
+                    self._expire(machine, lease_id, version, write_ts)
+        return ApplyResult(Done())
+
+    def _expire(self, machine: RangeStateMachine, lease_id: int, version: int, commit_ts: int) -> None:
+        key = record_range_key(lease_id)
+        record, stored_version = stored_record(machine, lease_id)
+        if record is None or record.expired or stored_version != version or machine.mvcc.get_intent(key) is not None:
+            return
+        expired = LeaseRecord(True, record.ttl_ms)
+        txn_id = pack(">QQ", lease_id, commit_ts)  # Each expiry counts as a transaction of its own.
+        machine.mvcc.put_version(encode_key(key), commit_ts, txn_id, expired.pack())
+        table = table_of(machine)
+        if table is None:
+            return
+        entry = table.add(lease_id, expired)
+        if self.revoke:
+            table.schedule(lease_id, entry, table.now() + REVOKER_GRACE_SECONDS)
+            table.counters.revoked += 1
+        else:
+            table.counters.expired += 1
+
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+        """Unregister the in-flight writes, and return the keys that have waiters."""
+        writes = zip(map(record_range_key, self.lease_ids), key_commit_ts, strict=True)
+        return [key for key, write_ts in writes if write_ts and leader_state.release_write(key, write_ts)]

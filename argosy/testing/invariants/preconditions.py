@@ -43,10 +43,13 @@ from argosy.txn.protocol.replies import (
     ScanResponse,
     TimestampPushed,
     TxnStatusResponse,
+    VersionedResponse,
 )
+from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
+from argosy.txn.requests.versioned import VersionedRead
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
 
@@ -60,12 +63,15 @@ class PreconditionChecker:
             ReadRequest: self._check_read,
             ScanRequest: self._check_read,
             CountRequest: self._check_read,
+            VersionedRead: self._check_read,
             CommitMerge: self._check_commit_merge,
             AbortMerge: _check_abort_merge,
             CheckTxnStatus: _check_txn_status,
             OnePhaseCommit: _check_one_phase_commit,
             Prewrite: _check_pushed,
             Put: _check_pushed,
+            ConditionalPut: _check_pushed,
+            Add: _check_pushed,
         }
         cluster.step_observers.append(self.after_step)
         cluster.world.network.on_frame_blocked = check_blocked_frame
@@ -83,7 +89,7 @@ class PreconditionChecker:
         store.reply = checked_reply
 
     def _check_read(self, replica: Any, request: Request, response: Any) -> str:
-        if type(response) not in (ReadResponse, ScanResponse, CountResponse):
+        if type(response) not in (ReadResponse, ScanResponse, CountResponse, VersionedResponse):
             return ""
         self._latest_read_ts[replica.group_id] = max(response.read_ts, self._latest_read_ts.get(replica.group_id, 0))
         single_voter = len(replica.configuration.voters) == 1 or len(replica.raft.configuration.voters) == 1
@@ -182,7 +188,7 @@ def _check_pushed(replica: Any, request: Request, response: Any) -> str:
         return ""
     message: Any = request.message
     leader_state = replica.machine.leader_state
-    for key in [message.key] if type(message) is Put else [key for key, *_ in message.writes]:
+    for key in [message.key] if type(message) in (Put, ConditionalPut, Add) else [key for key, *_ in message.writes]:
         newest = replica.machine.mvcc.intent_and_latest(encode_key(key))[1]
         if leader_state is not None and not next_timestamp(
             max(leader_state.max_read_ts(key), newest, *leader_state.in_flight.get(key, ()))

@@ -7,6 +7,7 @@ Workloads detect a broken rule only if a client observes an anomaly. This model 
 - Its read set did not change between start_ts and commit_ts (rules C2 and C5).
 - It is not sent again to a range that has changed (rule M4).
 - A commit at start_ts needs a transaction record if a prewrite response was lost (rule C4).
+- A conditional put or an add acts on the version just below its timestamp, also when it is refused (rule K2).
 - No version is written under another transaction's intent (rules C2 and C2a).
 - An abort is final, and the transaction leaves no version (rule F3).
 - No intent is written at or below min_start_ts, and none remains at or below the safe point (rules F4 and F5).
@@ -27,7 +28,9 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.state_store import RowMutation
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.replies import (
+    Added,
     Committed,
+    ConditionFailed,
     CountResponse,
     PrewriteResponse,
     ReadConflict,
@@ -38,7 +41,9 @@ from argosy.txn.protocol.replies import (
     TxnAborted,
     TxnRecordResponse,
     TxnStatusResponse,
+    VersionedResponse,
 )
+from argosy.txn.requests.conditional import Add, ConditionalCommand, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
@@ -78,6 +83,8 @@ class MvccModel:
         self._range_versions: dict[bytes, int] = {}
         self._reads: list[RequestResponse] = []
         self._commits: list[RequestResponse] = []
+        self._versioned_reads: list[tuple[bytes, int, int]] = []  # (key, read_ts, version)
+        self._refusals: list[RequestResponse] = []
 
     def attach(self, store: Any) -> None:
         """Intercept the replies of a newly started `ObservedStore`."""
@@ -155,6 +162,18 @@ class MvccModel:
         message = request.message
         self._reads.append((message.query if isinstance(message, FollowerQuery) else message, response))
 
+    def _on_versioned_read(self, request: Request, response: Any) -> None:
+        message: Any = request.message
+        query, inner = message.query, response.response
+        self._reads.append((query, inner))
+        keys = query.keys if type(query) is ReadRequest else [key for key, _ in inner.rows]
+        self._versioned_reads += [
+            (key, inner.read_ts, version) for key, version in zip(keys, response.versions, strict=False)
+        ]
+
+    def _on_condition_failed(self, request: Request, response: Any) -> None:
+        self._refusals.append((request.message, response))
+
     def _on_prewritten(self, request: Request, _: Any) -> None:
         message = cast(Prewrite, request.message)
         for key, *_ in message.writes:
@@ -165,7 +184,7 @@ class MvccModel:
     def _on_committed(self, request: Request, response: Any) -> None:
         message: Any = request.message
         if (
-            type(message) is not Put
+            not isinstance(message, Put | ConditionalCommand)
             and self._range_versions.setdefault(message.txn_id, request.range_version) != request.range_version
         ):
             raise Violation(f"transaction {message.txn_id.hex()} was committed, and sent again after its range changed")
@@ -224,6 +243,7 @@ class MvccModel:
             elif type(message) is CountRequest:
                 history.check_count(message, response)
         self._check_atomicity(versions)
+        self._check_versions(history)
         if ambiguous := self._prewritten_twice & self._committed_at_start_ts:
             raise Violation(
                 f"transaction {min(ambiguous).hex()} lost a prewrite response, but committed without a transaction "
@@ -232,6 +252,22 @@ class MvccModel:
         for message, response in self._commits:
             if type(message) in (OnePhaseCommit, CommitRequest) and response.commit_ts > message.start_ts:
                 history.check_read_set_unchanged(message, response.commit_ts)
+
+    def _check_versions(self, history: "_VersionHistory") -> None:
+        """Check the versions that reads returned, and what each conditional put and add must have found."""
+        for key, read_ts, version in self._versioned_reads:
+            if version not in (history.version_before(key, read_ts), history.version_before(key, read_ts + 1)):
+                raise Violation(f"a read of {key!r} at {read_ts} returned the wrong version, {version}")
+        for message, response in self._refusals:
+            version = history.version_before(message.key, response.read_ts + 1)
+            if version != response.version:
+                raise Violation(
+                    f"a write of {message.key!r} was refused at {response.read_ts} because of version "
+                    f"{response.version}, but the committed version is {version}"
+                )
+        for message, response in self._commits:
+            if isinstance(message, ConditionalCommand):
+                history.check_conditional(message, response)
 
     def _check_atomicity(self, versions: Versions) -> None:
         """Check that either all writes of a transaction exist at one timestamp, or none do."""
@@ -248,7 +284,9 @@ class MvccModel:
         write_sets = dict(self._write_sets)
         for message, _ in self._commits:
             write_sets[message.txn_id] = (
-                (message.key,) if type(message) is Put else tuple(key for key, _ in message.writes)
+                (message.key,)
+                if isinstance(message, Put | ConditionalCommand)
+                else tuple(key for key, _ in message.writes)
             )
         for txn_id, keys in write_sets.items():
             outcome = self._outcomes.get(txn_id, 0)
@@ -296,6 +334,25 @@ class _VersionHistory:
                 f"{most} keys are committed"
             )
 
+    def check_conditional(self, message: Any, response: Any) -> None:
+        """Check that a committed conditional put replaced the expected version, or that an add produced its total."""
+        key, commit_ts = message.key, response.commit_ts
+        if type(message) is ConditionalPut and self.version_before(key, commit_ts) != message.version:
+            raise Violation(f"a put of {key!r} at {commit_ts} did not replace the expected version {message.version}")
+        if type(message) is Add:
+            before, after = (int(self._value_before(key, ts) or 0) for ts in (commit_ts, commit_ts + 1))
+            if not before + message.amount == after == response.total:
+                raise Violation(
+                    f"an add of {message.amount} changed {key!r} from {before} to {after} at {commit_ts}, and returned "
+                    f"{response.total}"
+                )
+
+    def version_before(self, key: bytes, ts: int) -> int:
+        """Return the timestamp of the key's newest version below `ts`, or 0 if the key does not exist then."""
+        if self._value_before(key, ts) is None:
+            return 0
+        return self._timestamps[key][bisect_left(self._timestamps[key], ts) - 1]
+
     def _value_before(self, key: bytes, ts: int) -> bytes | None:
         timestamps = self._timestamps.get(key, [])
         position = bisect_left(timestamps, ts)
@@ -332,6 +389,9 @@ _RESPONSE_HANDLERS: dict[type, Callable[[MvccModel, Request, Any], None]] = {
     CountResponse: MvccModel._on_read,
     PrewriteResponse: MvccModel._on_prewritten,
     Committed: MvccModel._on_committed,
+    Added: MvccModel._on_committed,
+    ConditionFailed: MvccModel._on_condition_failed,
+    VersionedResponse: MvccModel._on_versioned_read,
     TxnRecordResponse: MvccModel._on_txn_status,
     TxnStatusResponse: MvccModel._on_txn_status,
     RollbackRefused: MvccModel._on_rollback_refused,

@@ -14,6 +14,7 @@ and M), and argues their correctness.
 - `requests`: the commands and queries that a range executes.
 - `evaluation`: the hot paths of those requests, in modules that mypyc can compile.
 - `protocol`: replies, errors, limits and validation shared by the other packages.
+- `watch`: ordered streams of the changes in a span.
 - `leases`: leases with a time to live, and the keys that are deleted with them.
 - `gc`: garbage collection of old versions and of dropped tables.
 """

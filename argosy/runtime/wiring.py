@@ -31,6 +31,9 @@ from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.reaper import LeaseKeeper
 from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
+from argosy.txn.watch.endpoint import WatchEndpoint
+from argosy.txn.watch.limits import WatchLimits, limits_for
+from argosy.txn.watch.messages import PollWatches
 
 FIRST_NODE = 1
 FIRST_RANGE = 1
@@ -72,6 +75,7 @@ def build_store(
     intent_timeout: float = TXN_LIVENESS_SECONDS,
     cold_seconds: float = MERGE_IDLE_SECONDS,
     store_class: type[Store] = Store,
+    watch_limits: WatchLimits | None = None,
 ) -> Store:
     """Build a node's store over the given storage, and start its background tasks.
 
@@ -104,6 +108,7 @@ def build_store(
         return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, lease_keeper)
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services}
+    services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
     hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)
     store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     update_routes = _route_updater(range_cache, pd_members, on_pd_members_changed)

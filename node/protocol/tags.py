@@ -227,3 +227,10 @@ class Tag:
     LEASE_GRANTED: Final = 223
     LEASE_EXISTS: Final = 224
     LEASE_STATUS: Final = 225
+
+    # txn/watch/messages.py
+    CHANGES_REQUEST: Final = 230
+    CHANGES_RESPONSE: Final = 231
+    POLL_WATCHES: Final = 232
+    POLL_RESPONSE: Final = 233
+    FIND_LEADER: Final = 234

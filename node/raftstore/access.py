@@ -34,6 +34,9 @@ CLIENT_TAGS: Final = frozenset(
         Tag.ONE_PHASE_COMMIT,
         Tag.COMMIT_REQUEST,
         Tag.COMMIT_CHUNK,
+        # Watches
+        Tag.POLL_WATCHES,
+        Tag.FIND_LEADER,
         # TTL leases
         Tag.GRANT_LEASE,
         Tag.KEEP_LEASES_ALIVE,

@@ -29,6 +29,7 @@ from argosy.ranges.base.keys import (
 )
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.state.observer import WriteObserver
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
 # key, the length-prefixed write keys and the value follow.
@@ -124,13 +125,15 @@ class MvccStorage:
     - A key has at most one intent, and its versions have distinct timestamps.
     - `size` counts the bytes of all rows, including prefixes and suffixes, and is the same on every replica. It is an
       estimate after a split.
+    - `observer` is None unless this replica leads and the range is watched. It hears of every version and intent.
     """
 
-    __slots__ = ("size", "view")
+    __slots__ = ("observer", "size", "view")
 
     def __init__(self, view: StateView) -> None:
         self.view = view
         self.size = 0
+        self.observer: WriteObserver | None = None
 
     # -- point lookups -----------------------------------------------------------------------------------------------
 
@@ -319,10 +322,14 @@ class MvccStorage:
         row = _TOMBSTONE + txn_id if value is None else _LIVE + txn_id + value
         self.view.put(prefix, version_suffix(commit_ts), row)
         self.size += len(prefix) + len(row) + 9
+        if self.observer is not None:
+            self.observer.on_version(prefix, commit_ts, txn_id, value)
 
     def put_intent(self, intent: Intent, value: bytes | None) -> None:
         """Write an intent. A value of None stands for a deletion."""
         self._put(encode_key(intent.key), INTENT_SUFFIX, _encode_intent(intent, value))
+        if self.observer is not None:
+            self.observer.on_intent(intent.key, intent.commit_ts, intent.txn_id)
 
     def resolve_intent(self, key: bytes, txn_id: bytes, commit_ts: int) -> bool:
         """Commit the transaction's intent at `commit_ts`, or remove it if that is 0. Returns whether it existed."""
@@ -331,6 +338,8 @@ class MvccStorage:
         if row is None or row[:TXN_ID_BYTES] != txn_id:
             return False
         self._delete(prefix, INTENT_SUFFIX, row)
+        if self.observer is not None:
+            self.observer.on_intent_removed(key, txn_id)
         if commit_ts:
             self.put_version(prefix, commit_ts, txn_id, _intent_value(row))
         return True

@@ -177,8 +177,15 @@ class RangeStateMachine:
         self._size_finder: SplitKeyFinder | None = None
         self._load_finder: LoadSplitKeyFinder | None = None
         self._split_sibling: RangeDescriptor | None = None
+        self.detach_observer()
         if self.leader_state is not None:
             self.leader_observer.on_lead(self)
+
+    def detach_observer(self) -> None:
+        """Remove the observer of writes, which is valid for one term and one range version (rule W4)."""
+        observer, self.mvcc.observer = self.mvcc.observer, None
+        if observer is not None:
+            observer.on_detached()
 
     def encode_state(self) -> bytes:
         """Encode the durable state apart from the rows."""
@@ -265,6 +272,7 @@ class RangeStateMachine:
         self.leader_state = None
         self._load_finder = None
         self._background_tasks = ()
+        self.detach_observer()
 
     def start_leader_task(self, task: Coro[Any]) -> None:
         """Have the replica start a coroutine once it has finished its current request or entry."""
@@ -370,6 +378,8 @@ class RangeStateMachine:
             if keys_to_wake:
                 tokens = [("key", key) for key in keys_to_wake]
                 result.wake_tokens = (*result.wake_tokens, *tokens)
+            if self.mvcc.observer is not None:
+                self.mvcc.observer.on_applied()
         return result
 
     def raise_closed_ts(self, ts: int) -> None:
@@ -455,6 +465,7 @@ class RangeStateMachine:
         self.frozen_merge_id, self.merge_target = merge_id, merge_target
         self.range_version += 1
         self._state_version += 1
+        self.detach_observer()
         return self._wake_intent_waiters()
 
     def abort_merge(self, merge_id: int) -> None:

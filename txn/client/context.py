@@ -20,6 +20,7 @@ class ConnectionContext:
     - `keep_running` makes the driver run background coroutines between the application's calls, from then on.
     - `on_close`, if set, is work that the runtime runs before it closes the connection. It must end soon.
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
+    - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -27,6 +28,7 @@ class ConnectionContext:
         self.keep_running: Callable[[], None] = _do_nothing
         self.on_close: Callable[[], Coro[None]] | None = None
         self.leases: object = None
+        self.watches: object = None
 
 
 class CommitHook:

@@ -56,6 +56,7 @@ CLIENT_REQUESTS = {
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
+    *("PollWatches", "FindLeader"),
 }
 NODE_REQUESTS = {
     *(

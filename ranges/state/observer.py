@@ -1,0 +1,25 @@
+"""The interface through which a higher layer follows the writes of a range on its leader."""
+
+
+class WriteObserver:
+    """A listener that `MvccStorage.observer` may hold. It is called during an apply, and must not change any row."""
+
+    def on_version(self, prefix: bytes, commit_ts: int, txn_id: bytes, value: bytes | None) -> None:
+        """Note a new version of the key that `prefix` encodes. A value of None is a deletion."""
+        raise NotImplementedError
+
+    def on_intent(self, key: bytes, commit_ts: int, txn_id: bytes) -> None:
+        """Note a new intent with its provisional timestamp."""
+        raise NotImplementedError
+
+    def on_intent_removed(self, key: bytes, txn_id: bytes) -> None:
+        """Note that an intent is gone. If it was committed, `on_version` follows."""
+        raise NotImplementedError
+
+    def on_applied(self) -> None:
+        """Note that an entry was applied or rejected, and that its in-flight writes were released."""
+        raise NotImplementedError
+
+    def on_detached(self) -> None:
+        """Note that no more calls follow, because the leadership or the range version has changed."""
+        raise NotImplementedError

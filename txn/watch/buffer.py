@@ -1,0 +1,145 @@
+"""Changes, batches, and the bounded buffer that turns the replies of many ranges into one stream (rules W3, W5)."""
+
+from collections import deque
+from typing import NamedTuple
+
+from argosy.txn.watch.frontier import Frontier
+from argosy.txn.watch.limits import CHANGE_OVERHEAD_BYTES, change_size
+from argosy.txn.watch.messages import ChangesResponse
+
+
+class Change(NamedTuple):
+    """One committed write of one key.
+
+    `value` is None if the key was deleted. `previous` is the value before the write, or None if there was none or the
+    watch did not ask for it. `transaction` is an id that all writes of one transaction share.
+    """
+
+    key: bytes
+    value: bytes | None
+    previous: bytes | None
+    transaction: bytes
+
+
+class Batch(NamedTuple):
+    """All changes of a watched span at one commit timestamp, in key order. A progress mark has no changes.
+
+    A watch that starts with `after=timestamp` continues with the next batch.
+    """
+
+    timestamp: int
+    changes: tuple[Change, ...]
+
+
+class Reply:
+    """A `ChangesResponse` converted to batches. All watches that sent the same request share it."""
+
+    def __init__(self, response: ChangesResponse) -> None:
+        self.response = response
+        self.batches: list[Batch] = []
+        self.size = 0
+        changes: list[Change] = []
+        current_ts = 0
+        for commit_ts, key, value, previous, txn_id in response.changes:
+            if commit_ts != current_ts and changes:
+                self.batches.append(Batch(current_ts, tuple(changes)))
+                changes = []
+            current_ts = commit_ts
+            changes.append(Change(key[1:], value, previous, txn_id))
+            self.size += change_size(key, value, previous)
+        if changes:
+            self.batches.append(Batch(current_ts, tuple(changes)))
+
+
+def _size_of(changes: list[Change]) -> int:
+    return sum([change_size(each.key, each.value, each.previous) for each in changes])
+
+
+class ChangeBuffer:
+    """The changes that one watch has received and not delivered.
+
+    1. All changes up to `resolved`, the frontier's minimum, are complete. They wait in `ready`, as runs of batches.
+    2. `_pending` holds exactly the changes above `resolved` that the frontier covers.
+    3. `ceiling`, unless it is 0, is the highest timestamp worth asking for, because later changes did not fit.
+    """
+
+    def __init__(self, start: bytes, end: bytes, after: int, bytes_max: int) -> None:
+        self.frontier = Frontier(start, end, after)
+        self.resolved = after
+        self.newest = 0  # the highest timestamp of any change received
+        self.ceiling = 0
+        self.ready: deque[tuple[list[Batch], int]] = deque()  # Each run comes with its size.
+        self.ready_bytes = 0
+        self.pending_bytes = 0
+        self._last_batch_ts = after
+        self._pending: dict[int, list[Change]] = {}
+        self._start, self._end, self._bytes_max = start, end, bytes_max
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the consumer must take batches before more are requested."""
+        return self.ready_bytes >= self._bytes_max
+
+    def accept(self, reply: Reply) -> None:
+        """Take the changes of a reply that follow the frontier without a gap, and that it does not cover already."""
+        response = reply.response
+        advanced = self.frontier.advance(response.start, response.end, response.after, response.resolved)
+        if not reply.batches:
+            return
+        self.newest = max(self.newest, reply.batches[-1].timestamp)
+        if not self._pending and advanced == [(self._start, self._end, response.after)]:
+            self._append(reply.batches, reply.size)
+            return
+        space = self._start[:1]
+        for start, end, former in advanced:
+            is_whole = start == response.start and end == response.end
+            for commit_ts, all_changes in reply.batches:
+                if commit_ts > former:
+                    changes = [each for each in all_changes if is_whole or start <= space + each.key < end]
+                    if changes:
+                        self._pending.setdefault(commit_ts, []).extend(changes)
+                        self.pending_bytes += _size_of(changes)
+
+    def release(self) -> None:
+        """Move the changes that have become complete to `ready`, and drop the newest others if they do not fit."""
+        resolved = min(self.frontier.timestamps)
+        if resolved > self.resolved:
+            self.resolved = resolved
+            if resolved >= self.ceiling:
+                self.ceiling = 0
+            batches, size = [], 0
+            for commit_ts in sorted([each for each in self._pending if each <= resolved]):
+                changes = self._pending.pop(commit_ts)
+                changes.sort()
+                batches.append(Batch(commit_ts, tuple(changes)))
+                size += _size_of(changes)
+            if batches:
+                self.pending_bytes -= size
+                self._append(batches, size)
+        if self.pending_bytes > self._bytes_max and len(self._pending) > 1:
+            self._drop_newest()
+
+    def _drop_newest(self) -> None:
+        """Drop pending timestamps, to be requested again later. The oldest stays, so that the watch makes progress."""
+        timestamps = sorted(self._pending)
+        while self.pending_bytes > self._bytes_max and len(timestamps) > 1:
+            dropped = timestamps.pop()
+            self.pending_bytes -= _size_of(self._pending.pop(dropped))
+            self.ceiling = dropped - 1
+        self.frontier.lower_to(self.ceiling)
+
+    def mark_progress(self, timestamp: int) -> None:
+        """Add an empty batch, unless a batch has reached `timestamp` already. `resolved` must have reached it."""
+        if self._last_batch_ts < timestamp:
+            self._append([Batch(self.resolved, ())], CHANGE_OVERHEAD_BYTES)
+
+    def _append(self, batches: list[Batch], size: int) -> None:
+        self.ready.append((batches, size))
+        self.ready_bytes += size
+        self._last_batch_ts = batches[-1].timestamp
+
+    def take(self) -> list[Batch]:
+        """Remove and return the oldest run of batches. Other watches may share the list."""
+        batches, size = self.ready.popleft()
+        self.ready_bytes -= size
+        return batches

@@ -1,0 +1,29 @@
+"""The watch service as a node registers it. A node that nobody watches never loads the rest."""
+
+from collections.abc import Callable
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.state_machine import Request
+from argosy.node.raftstore.store import Store
+from argosy.ranges.base.messages import Intent
+from argosy.txn.watch.limits import WatchCounters, WatchLimits
+
+
+class WatchEndpoint:
+    """The handler of `PollWatches`. `store` returns the node's store, which is built after its services."""
+
+    def __init__(
+        self, store: Callable[[], Store], resolve_intent: Callable[[Intent], Coro[None]], limits: WatchLimits
+    ) -> None:
+        self.counters = WatchCounters()
+        self._store, self._resolve_intent, self._limits = store, resolve_intent, limits
+        self._poll: Callable[[Request], Coro[Any]] | None = None
+
+    def __call__(self, request: Request) -> Coro[Any]:
+        """Serve a poll."""
+        if self._poll is None:
+            from argosy.txn.watch.service import WatchService
+
+            self._poll = WatchService(self._store(), self._resolve_intent, self._limits, self.counters).poll
+        return self._poll(request)

@@ -1,0 +1,126 @@
+"""The answer of a range's leader to one watch request (rule W2). Each function runs within one step."""
+
+from bisect import bisect_left
+
+from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, version_commit_ts, version_suffix
+from argosy.ranges.base.timestamp import LOGICAL_MAX
+from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, MvccStorage
+from argosy.txn.watch.limits import WatchLimits, change_size
+from argosy.txn.watch.messages import ChangeRow, ChangesRequest, ChangesResponse
+from argosy.txn.watch.tracker import RangeTrackers, Tracker
+
+
+def resolve_timestamp(trackers: RangeTrackers, tracker: Tracker, request: ChangesRequest) -> int:
+    """Return a timestamp at or below which the span has all the versions that it will ever have.
+
+    The result is of no use unless it is above `request.after`.
+    """
+    read_ts = max(request.target, tracker.newest)
+    if read_ts <= request.after:
+        return 0
+    # A transaction ignores a cache entry at exactly its start_ts, and could still commit there.
+    if not read_ts & LOGICAL_MAX:
+        read_ts += 1
+    leader_state, start, end = trackers.machine.active_leader_state, tracker.start, tracker.end
+    if read_ts > tracker.cached_ts:
+        tracker.cached_ts = read_ts
+        if tracker.is_single_key:
+            leader_state.record_read(start, read_ts)
+        else:
+            leader_state.record_span_read(start, end, read_ts)
+    resolved = min(read_ts, request.ceiling) if request.ceiling else read_ts
+    if tracker.intents:
+        resolved = min(resolved, min(tracker.intents.values()) - 1)
+    for key, in_flight in leader_state.in_flight.items():
+        if in_flight[0] <= resolved and start <= key < end:
+            resolved = in_flight[0] - 1
+            if resolved <= request.after:
+                trackers.blocked[tracker] = None
+    return resolved
+
+
+def changes_from_tracker(
+    mvcc: MvccStorage, tracker: Tracker, request: ChangesRequest, resolved: int, limits: WatchLimits
+) -> ChangesResponse:
+    """Answer from a tracker that reaches back to `request.after`.
+
+    A reply that would be too large ends at an earlier timestamp. If its first timestamp alone is too large, it covers
+    fewer keys.
+    """
+    versions, first, end = tracker.versions, request.first, request.end
+    rows: list[ChangeRow] = []
+    size = 0
+    for index in range(bisect_left(versions, (request.after + 1,)), bisect_left(versions, (resolved + 1,))):
+        row = versions[index]
+        if row[1] < first:
+            continue
+        if size >= limits.reply_bytes:
+            if rows[0][0] == row[0]:
+                end = row[1]
+            else:
+                del rows[bisect_left(rows, (row[0],)) :]
+            resolved = rows[-1][0]
+            break
+        if request.previous:
+            row = (row[0], row[1], row[2], _value_before(mvcc, encode_key(row[1]), row[0]), row[4])
+        rows.append(row)
+        size += change_size(row[1], row[2], row[3])
+    return ChangesResponse(first, end, request.after, resolved, tuple(rows))
+
+
+def changes_from_rows(
+    mvcc: MvccStorage, request: ChangesRequest, resolved: int, limits: WatchLimits
+) -> ChangesResponse:
+    """Answer by scanning one page of the rows.
+
+    The reply covers as many keys as fit. If the first changed key alone has too many versions, the reply ends with that
+    key, at an earlier timestamp.
+    """
+    rows: list[ChangeRow] = []
+    end, size, visited, unchanged_suffix = request.end, 0, 0, version_suffix(request.after)
+    for prefix, suffix, _ in mvcc.scan_keys(encode_key(request.first), encode_key(end)):
+        if visited == limits.page_keys or size >= limits.reply_bytes:
+            end = decode_key(prefix)
+            break
+        visited += 1
+        if suffix[0] == VERSION_KIND and suffix >= unchanged_suffix:
+            continue
+        found, complete = _key_history(mvcc, prefix, request, resolved, limits.reply_bytes - size)
+        if rows and not complete:
+            end = decode_key(prefix)
+            break
+        while not complete:
+            # Versions can only be read newest first, so the oldest ones are found by halving the interval.
+            resolved = (request.after + found[-1][0] + 1) // 2
+            found, complete = _key_history(mvcc, prefix, request, resolved, limits.reply_bytes)
+            visited = limits.page_keys
+        rows += found
+        size += sum([change_size(row[1], row[2], row[3]) for row in found])
+    rows.sort()
+    return ChangesResponse(request.first, end, request.after, resolved, tuple(rows))
+
+
+def _key_history(
+    mvcc: MvccStorage, prefix: bytes, request: ChangesRequest, resolved: int, bytes_max: int
+) -> tuple[list[ChangeRow], bool]:
+    """Return a key's versions in (after, resolved], newest first, and whether all of them fit. One always does."""
+    key, size = decode_key(prefix), 0
+    rows: list[ChangeRow] = []
+    for suffix, row in mvcc.view.rows(prefix, version_suffix(resolved)):
+        commit_ts = version_commit_ts(suffix)
+        if commit_ts <= request.after:
+            break
+        if size >= bytes_max:
+            return rows, False
+        value = None if row[0] else row[VERSION_VALUE]
+        previous = _value_before(mvcc, prefix, commit_ts) if request.previous else None
+        rows.append((commit_ts, key, value, previous, row[VERSION_TXN_ID]))
+        size += change_size(key, value, previous)
+    return rows, True
+
+
+def _value_before(mvcc: MvccStorage, prefix: bytes, commit_ts: int) -> bytes | None:
+    """Return the value that a version replaced. It is not collected while the version is above the safe point."""
+    for _, row in mvcc.view.rows(prefix, version_suffix(commit_ts - 1)):
+        return None if row[0] else row[VERSION_VALUE]
+    return None

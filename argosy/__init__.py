@@ -33,6 +33,7 @@ if not __debug__:
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+    from argosy.api.coordination.leases import AsyncLease, Lease, LeaseInfo
     from argosy.api.decorator import transactional
     from argosy.api.mapping.asynchronous import AsyncObjectMapping
     from argosy.api.mapping.keys import pack, unpack
@@ -69,6 +70,7 @@ __all__ = [
     "AddressError",
     "ArgosyError",
     "AsyncDatabase",
+    "AsyncLease",
     "AsyncObjectMapping",
     "AsyncTransaction",
     "BadInput",
@@ -80,7 +82,9 @@ __all__ = [
     "DirectoryInUse",
     "DiskError",
     "HistoryCollected",
+    "Lease",
     "LeaseExpired",
+    "LeaseInfo",
     "LockLost",
     "NodeError",
     "NotACounter",
@@ -129,6 +133,10 @@ _EXPORTS = {
         "VersionMismatch",
     ),
 }
+# Each of these modules is imported only for its own names, so that a program without coordination never loads it.
+_COORDINATION_EXPORTS = {
+    "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
+}
 
 if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.
 
@@ -137,7 +145,10 @@ if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getat
             return globals().setdefault(name, import_module("argosy.api.version").find_version())
         if name not in __all__:
             raise AttributeError(f"module 'argosy' has no attribute {name!r}")
-        # All names are loaded together, so that a later `except argosy.Aborted` never has to import anything.
+        for module, names in _COORDINATION_EXPORTS.items():
+            if name in names:
+                return globals().setdefault(name, getattr(import_module(module), name))
+        # All other names are loaded together, so that a later `except argosy.Aborted` never has to import anything.
         for module, names in _EXPORTS.items():
             globals().update({each: getattr(import_module(module), each) for each in names})
         return globals()[name]

@@ -8,7 +8,7 @@ from `txn/client/` and hands it to a `Runner`, which drives either an embedded n
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from inspect import iscoroutine, isgeneratorfunction
-from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span, chunk_rows
 from argosy.api.mapping.rows import RowFormat
@@ -21,6 +21,9 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
+
+if TYPE_CHECKING:
+    from argosy.api.coordination.leases import Lease, LeaseBase, LeaseInfo
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -164,9 +167,19 @@ class Transaction(KeyValueBase):
         """
         return self._txn.timestamp
 
-    def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded."""
-        self._txn.put(as_bytes(key), as_bytes(value))
+    def put(
+        self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: float | None = None
+    ) -> None:
+        """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded.
+
+        `lease` and `ttl` are as for a database's `put`. The commit starts the TTL, and raises `LeaseExpired`.
+        """
+        if lease is None and ttl is None:
+            self._txn.put(as_bytes(key), as_bytes(value))
+        else:
+            from argosy.api.coordination.leases import buffer_put
+
+            buffer_put(self._txn, key, value, lease, ttl)
 
     def delete(self, key: BytesOrStr) -> None:
         """Delete `key` when the transaction commits. A missing key is not an error."""
@@ -210,11 +223,26 @@ class Database(KeyValueBase):
     def _atomically(self, function: Callable[[Transaction], T]) -> T:
         return self.run(function)
 
-    def put(self, key: BytesOrStr, value: BytesOrStr, *, if_version: int | None = None) -> int:
+    def put(
+        self,
+        key: BytesOrStr,
+        value: BytesOrStr,
+        *,
+        if_version: int | None = None,
+        lease: "LeaseBase | int | None" = None,
+        ttl: float | None = None,
+    ) -> int:
         """Set `key` to `value`, and return the key's new version.
 
         With `if_version`, raise `VersionMismatch` unless the key has that version. 0 means that it must not exist.
+
+        With `lease`, the key is deleted when that lease ends; if it has already ended, `LeaseExpired` is raised. With
+        `ttl`, the key is deleted after that many seconds. Either lasts only until the key's next write.
         """
+        if lease is not None or ttl is not None:
+            from argosy.api.coordination.leases import commit_put
+
+            return self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version))
         if if_version is None:
             return self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
         return self._runner.run(self._core.put_if(as_bytes(key), as_bytes(value), if_version))
@@ -254,6 +282,28 @@ class Database(KeyValueBase):
             if progress is not None:
                 progress(batches.deleted)
         return batches.deleted
+
+    def lease(self, ttl: float, *, keep_alive: bool = True) -> "Lease":
+        """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.
+
+        It is renewed in the background until it is revoked or the database is closed, unless `keep_alive` is false.
+        `with db.lease(10) as lease:` revokes it at the end of the block.
+        """
+        from argosy.api.coordination.leases import Lease, lease_client
+
+        return Lease(self._runner.run(lease_client(self._core).grant(ttl, keep_alive)), self._core, self._runner)
+
+    def leases(self) -> "list[LeaseInfo]":
+        """Return the `id`, `ttl` and `remaining` seconds of the live leases of all clients."""
+        from argosy.api.coordination.leases import lease_client
+
+        return self._runner.run(lease_client(self._core).live_leases())
+
+    def revoke_lease(self, lease: "LeaseBase | int") -> bool:
+        """End any client's lease and delete its keys. Returns False if it had already ended."""
+        from argosy.api.coordination.leases import lease_client, lease_id_of
+
+        return self._runner.run(lease_client(self._core).revoke(lease_id_of(lease)))
 
     def outcome(self, ticket: bytes) -> int | None:
         """Return the commit timestamp of the write that raised `OutcomeUnknown` with this `ticket`.

@@ -5,6 +5,7 @@ Each command family is one module, which holds its click declarations and its im
     start.py         start: runs a node
     dev/             dev: runs a local cluster in one terminal
     keys.py          get, put, delete and scan
+    leases.py        leases: lists, shows and revokes leases with a time to live
     status.py        status and nodes
     ranges.py        ranges, rules, split, merge and move
     decommission.py  drain, undrain, decommission and recommission
@@ -41,6 +42,7 @@ COMMANDS = {
         "delete": "Delete a key, or all keys with a prefix.",
         "scan": "List keys and values in key order.",
     },
+    "argosy.cli.leases": {"leases": "List leases, show the keys of one, or revoke it."},
     "argosy.cli.status": {
         "status": "Show whether the cluster is healthy.",
         "nodes": "List the nodes.",

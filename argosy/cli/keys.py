@@ -13,18 +13,26 @@ import click
 
 from argosy.api.sync import Database, Row, Transaction
 from argosy.cli.support import notation, output
-from argosy.cli.support.options import CREATE_DATA_HELP, OPEN_DATA_HELP, Command, json_option, target_options
+from argosy.cli.support.options import (
+    CREATE_DATA_HELP,
+    OPEN_DATA_HELP,
+    Command,
+    StrictFloatRange,
+    json_option,
+    target_options,
+)
 from argosy.cli.support.target import Target
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.client.keyspace import Keyspace
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TTL_SECONDS_MIN, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput
 
 DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. The longest keys fit.
 QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
 PREFIX_IS_START = "\0"  # The value of a bare `scan --prefix`. No real argument can contain this character.
+TTL_TYPE = StrictFloatRange(TTL_SECONDS_MIN, TTL_SECONDS_MAX)
 
 
 class InvalidArgument(click.ClickException):
@@ -105,9 +113,12 @@ def get_command(target: Target, key: str, prefix: bool, text: bool, as_json: boo
 @click.command("put", cls=KeyCommand)
 @click.argument("key")
 @click.argument("value", required=False)
+@click.option(
+    "--ttl", type=TTL_TYPE, metavar="SECONDS", help="Delete the key after this time, unless it is written again."
+)
 @format_options
 @target_options(CREATE_DATA_HELP)
-def put_command(target: Target, key: str, value: str | None, text: bool, as_json: bool) -> None:
+def put_command(target: Target, key: str, value: str | None, ttl: float | None, text: bool, as_json: bool) -> None:
     """Set KEY to VALUE.
 
     Both are UTF-8 text, or hexadecimal after 0x. If VALUE is missing or -, the value is exactly the bytes of standard
@@ -126,7 +137,7 @@ def put_command(target: Target, key: str, value: str | None, text: bool, as_json
             "divide it among several keys"
         )
     with target.open_database(create=True) as db:
-        db.put(key_bytes, value_bytes)
+        db.put(key_bytes, value_bytes, ttl=ttl)
     _print_lines([notation.format_json(key=key_bytes, size=len(value_bytes)) if as_json else "OK"])
 
 

@@ -5,7 +5,7 @@ simulated too.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any, TypeVar
 
 import trio
@@ -80,6 +80,11 @@ class TimeDriver:
             return await self._park(parked, CALL_SECONDS_MAX)
         finally:
             coroutine.close()
+
+    def spawn(self, coroutine: Coro[Any]) -> None:
+        """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
+        with suppress(RuntimeError):
+            self._ready_cluster.start(coroutine, lambda value, error: None)
 
     async def sleep(self, seconds: float) -> None:
         """Wait for `seconds` of simulated time."""

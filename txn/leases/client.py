@@ -18,7 +18,6 @@ from argosy.txn.leases.cleanup import attached_keys, clean_up, prune
 from argosy.txn.leases.records import (
     RECORDS_END,
     RECORDS_START,
-    TTL_SECONDS_MAX,
     check_lease_id,
     check_ttl,
     is_live,
@@ -28,6 +27,7 @@ from argosy.txn.leases.records import (
 )
 from argosy.txn.leases.renewal import KvLease, Renewer, query_leases, renewal_period
 from argosy.txn.leases.requests import ExpireLeases, GrantLease, LeaseExists, LeaseGranted, LeaseIdInUse, LeaseStatus
+from argosy.txn.protocol.config import TTL_SECONDS_MAX
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,
     OPERATION_ERRORS,

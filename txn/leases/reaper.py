@@ -11,9 +11,10 @@ from argosy.ranges.routing.router import Router, write_timeout
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.cleanup import clean_up
-from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, TTL_SECONDS_MIN, record_id
+from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, record_id
 from argosy.txn.leases.requests import ExpireLeases
 from argosy.txn.leases.table import LeaseCounters, LeaseEntry, LeaseTable, stored_record
+from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step

@@ -12,10 +12,9 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, MIN_KEY, is_valid_key
+from argosy.txn.protocol.config import TTL_SECONDS_MAX, TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import BadInput, BadType
 
-TTL_SECONDS_MIN: Final = 1
-TTL_SECONDS_MAX: Final = 10 * 365 * 86_400
 LEASE_ID_MAX: Final = (1 << 64) - 1
 LEASES_PER_MESSAGE_MAX: Final = 1_000
 LEASES_PER_RANGE_MAX: Final = 500_000  # Each takes about 300 bytes of the leader's memory.

@@ -21,6 +21,9 @@ WAIT_DIE_GRACE_SECONDS = 0.05  # how long a transaction with intents waits for a
 TXN_LIVENESS_SECONDS = 3.0
 TXN_LIVENESS_SECONDS_MAX = 30.0  # the longest wait that a request may ask for
 
+TTL_SECONDS_MIN = 1  # of a lease, or of a key (txn/leases/)
+TTL_SECONDS_MAX = 10 * 365 * 86_400
+
 RETENTION_SECONDS = 3_600.0
 GC_INTERVAL_SECONDS = 600.0  # An upper bound. A short retention period uses a sixth of its length.
 GC_BATCH_ROWS = 2_000  # rows that one CollectGarbage command may remove

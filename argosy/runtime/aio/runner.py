@@ -2,9 +2,9 @@
 
 import logging
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.interrupts import uninterruptible
@@ -53,12 +53,17 @@ class TaskRunner:
                 self.unreported_failure = None
                 raise self.stop_error()
             self._waiters.add(waiter)
-            self._start(coroutine, waiter)
+            self._start(coroutine, waiter.resolve)
             value: T = await waiter.wait()
             return value
         finally:
             self._waiters.discard(waiter)
             coroutine.close()
+
+    def spawn(self, coroutine: Coro[Any]) -> None:
+        """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
+        if self._loop.stop_reason is None and self._host.is_current():
+            self._start(coroutine, lambda value, error: None)
 
     def close(self) -> None:
         """Stop the loop and fail the waiting calls. This does not wait, so a cancellation cannot interrupt it."""
@@ -72,9 +77,9 @@ class TaskRunner:
         self._stopped = True
 
     @uninterruptible
-    def _start(self, coroutine: Coro[T], waiter: Waiter) -> None:
+    def _start(self, coroutine: Coro[T], done: DoneCallback) -> None:
         try:
-            if self._loop.spawn(coroutine, waiter.resolve):
+            if self._loop.spawn(coroutine, done):
                 self._driver.flush()
         except BaseException as error:
             self._on_stop(error)

@@ -1,0 +1,4 @@
+"""The public objects for coordination between processes. Each module is imported when its feature is first used.
+
+- `leases`: `Lease` and `AsyncLease`, and the writes of keys with a lease or a TTL.
+"""

@@ -1,0 +1,191 @@
+"""Leases with a time to live in the sync and async APIs, and the `lease` and `ttl` arguments of `put`."""
+
+from collections.abc import Generator
+from contextlib import suppress
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, NoReturn, Self
+
+from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import NodeError
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.attachments import commit_expiring, put_expiring
+from argosy.txn.leases.client import LeaseInfo as LeaseInfo
+from argosy.txn.leases.client import lease_client as lease_client
+from argosy.txn.leases.records import check_lease_id, check_ttl
+from argosy.txn.leases.renewal import KvLease
+from argosy.txn.protocol.errors import BadInput, BadType, Unavailable
+
+if TYPE_CHECKING:
+    from argosy.api.asynchronous import AsyncRunner
+    from argosy.api.sync import Runner
+
+# The end of a block ignores these failures of its revocation. Nothing renews the lease any more, so it expires.
+REVOKE_FAILURES = (Unavailable, NodeError)
+
+
+class LeaseBase:
+    """The attributes that `Lease` and `AsyncLease` share. Reading them never waits."""
+
+    def __init__(self, core: KvLease, database: KvDatabase) -> None:
+        self.core = core
+        self._database = database
+
+    @property
+    def id(self) -> int:
+        """The number that identifies the lease in the cluster. Any client can pass it as `lease` to `put`."""
+        return self.core.id
+
+    @property
+    def ttl(self) -> float:
+        """The seconds for which the lease lives after each renewal."""
+        return self.core.ttl
+
+    @property
+    def remaining(self) -> float:
+        """The seconds from now for which the lease is certain not to expire. It can still be revoked.
+
+        0 means that it may have expired. The value rises again if a later renewal succeeds.
+        """
+        return self.core.remaining()
+
+    @property
+    def expired(self) -> bool:
+        """Whether the lease is known to have ended for good. While the cluster is unreachable, that is not known."""
+        return self.core.expired
+
+    def __repr__(self) -> str:
+        state = "expired" if self.expired else f"remaining={self.remaining:.1f}"
+        return f"<{type(self).__name__} {self.id} ttl={self.ttl:g} {state}>"
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a lease cannot be copied or sent to another process; pass its id instead")
+
+    def _keys(self) -> Coro[list[bytes]]:
+        range_keys = yield from lease_client(self._database).keys(self.id)
+        return [key[1:] for key in range_keys if key[:1] == self._database.keyspace.prefix]
+
+
+class Lease(LeaseBase):
+    """A lease from `Database.lease`. As a context manager, it is revoked at the end of the block."""
+
+    def __init__(self, core: KvLease, database: KvDatabase, runner: "Runner") -> None:
+        super().__init__(core, database)
+        self._runner = runner
+
+    def keep_alive(self) -> None:
+        """Renew the lease now, for a full TTL. Raises `LeaseExpired` if it has ended."""
+        self._runner.run(self.core.keep_alive())
+
+    def revoke(self) -> None:
+        """End the lease, and return once its keys are deleted. Revoking it again does nothing."""
+        self._runner.run(self.core.revoke())
+
+    def keys(self) -> list[bytes]:
+        """Return the keys that are attached to the lease, in key order."""
+        return self._runner.run(self._keys())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        with suppress(*REVOKE_FAILURES):
+            self.revoke()
+
+
+class AsyncLease(LeaseBase):
+    """A lease from `AsyncDatabase.lease`. As a context manager, it is revoked at the end of the block."""
+
+    def __init__(self, core: KvLease, database: KvDatabase, runner: "AsyncRunner") -> None:
+        super().__init__(core, database)
+        self._runner = runner
+
+    async def keep_alive(self) -> None:
+        """Renew the lease now, for a full TTL. Raises `LeaseExpired` if it has ended."""
+        await self._runner.run(self.core.keep_alive())
+
+    async def revoke(self) -> None:
+        """End the lease, and return once its keys are deleted. If the task is cancelled, that goes on without it."""
+        try:
+            await self._runner.run(self.core.revoke())
+        except BaseException as error:
+            if not isinstance(error, Exception):
+                self._runner.spawn(self.core.revoke())
+            raise
+
+    async def keys(self) -> list[bytes]:
+        """Return the keys that are attached to the lease, in key order."""
+        return await self._runner.run(self._keys())
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        with suppress(*REVOKE_FAILURES):
+            await self.revoke()
+
+
+class PendingLease:
+    """The result of `AsyncDatabase.lease`, which grants the lease when it is awaited or entered with `async with`."""
+
+    def __init__(self, database: KvDatabase, runner: "AsyncRunner", ttl: float, keep_alive: bool) -> None:
+        self._database, self._runner = database, runner
+        self._ttl, self._keep_alive = check_ttl(ttl), keep_alive
+        self._entered: list[AsyncLease] = []
+
+    async def _grant(self) -> AsyncLease:
+        core = await self._runner.run(lease_client(self._database).grant(self._ttl, self._keep_alive))
+        return AsyncLease(core, self._database, self._runner)
+
+    def __await__(self) -> Generator[Any, None, AsyncLease]:
+        return self._grant().__await__()
+
+    async def __aenter__(self) -> AsyncLease:
+        lease = await self._grant()
+        self._entered.append(lease)
+        return lease
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self._entered.pop().__aexit__(kind, error, trace)
+
+
+def lease_id_of(lease: LeaseBase | int) -> int:
+    """Return the id of a lease that is given as an object or as its id. Raises BadInput."""
+    if isinstance(lease, PendingLease):
+        raise BadType("the lease has not been granted yet; write `await db.lease(...)` or `async with db.lease(...)`")
+    return lease.id if isinstance(lease, (LeaseBase, LeaseInfo)) else check_lease_id(lease)
+
+
+def _lifetime(lease: LeaseBase | int | None, ttl: float | None) -> tuple[int, float]:
+    """Return (lease id, 0) or (0, TTL) for the arguments of a `put`, of which at least one is given."""
+    if lease is None:
+        return 0, check_ttl(ttl)
+    if ttl is not None:
+        raise BadInput("a put takes either `lease` or `ttl`, not both")
+    return lease_id_of(lease), 0.0
+
+
+def buffer_put(
+    transaction: KvTransaction, key: BytesOrStr, value: BytesOrStr, lease: LeaseBase | int | None, ttl: float | None
+) -> None:
+    """Buffer a transaction's put with a lease or a TTL."""
+    put_expiring(transaction, as_bytes(key), as_bytes(value), *_lifetime(lease, ttl))
+
+
+def commit_put(
+    database: KvDatabase,
+    key: BytesOrStr,
+    value: BytesOrStr,
+    lease: LeaseBase | int | None,
+    ttl: float | None,
+    if_version: int | None,
+) -> Coro[int]:
+    """Return the coroutine of a database's put with a lease or a TTL."""
+    return commit_expiring(database, as_bytes(key), as_bytes(value), *_lifetime(lease, ttl), if_version)

@@ -66,13 +66,13 @@ class KvLease:
         self.ttl = ttl
         self.expired = False
         self.confirmed_at = -inf  # when the last acknowledged request was sent
-        self._valid_until = -inf
+        self.valid_until = -inf  # the lease cannot expire before this time
         self._renewer = renewer
         self._revoke = revoke
 
     def remaining(self) -> float:
         """Return the seconds for which the lease is certain not to expire, unless it is revoked."""
-        return 0.0 if self.expired else max(0.0, self._valid_until - self._renewer.clock())
+        return 0.0 if self.expired else max(0.0, self.valid_until - self._renewer.clock())
 
     def keep_alive(self) -> Coro[None]:
         """Renew the lease now. Raises LeaseExpired or Unavailable."""
@@ -94,7 +94,7 @@ class KvLease:
     def confirm(self, sent_at: float, ttl_ms: int, rate_error: float) -> None:
         """Record that the leader started a TTL for a request that was sent no earlier than `sent_at` (rule E3)."""
         self.confirmed_at = max(self.confirmed_at, sent_at)
-        self._valid_until = max(self._valid_until, sent_at + ttl_ms / 1000 * (1 - rate_error) / (1 + rate_error))
+        self.valid_until = max(self.valid_until, sent_at + ttl_ms / 1000 * (1 - rate_error) / (1 + rate_error))
 
 
 class Renewer:

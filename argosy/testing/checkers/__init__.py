@@ -7,6 +7,7 @@ dependency_graph.py      dependency cycles between transactions, and their anoma
 snapshot_invariants.py   invariants of every snapshot of the `bank` and `cycle` workloads
 sets_counters.py         grow-only sets and counters
 versions.py              reported outcomes and versions, compared with what was read
+ttl_leases.py            expiry of TTL leases, and the deletion of their keys
 sql_ledger.py            consistency of the tables of the `sql` workload
 sql_indexes.py           consistency of SQL indexes with their tables
 """

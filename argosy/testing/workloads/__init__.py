@@ -12,6 +12,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     registers   registers.py        every kind of operation on single keys; linearizable
     sets        sets.py             inserts into spans that are being scanned; no element is lost
     sql         sql.py              transfers between SQL rows, while indexes are built and dropped
+    ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
 """
 
@@ -27,6 +28,7 @@ from argosy.testing.workloads.follower_reads import FollowerReadWorkload
 from argosy.testing.workloads.list_append import ListAppendWorkload
 from argosy.testing.workloads.registers import RegisterWorkload
 from argosy.testing.workloads.sets import SetWorkload
+from argosy.testing.workloads.ttl_leases import TtlLeaseWorkload
 from argosy.testing.workloads.versions import VersionWorkload
 
 __all__ = ["WORKLOADS", "Workload"]
@@ -55,4 +57,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     },
     "sql": _create_sql_workload,
     "versions": VersionWorkload,
+    "ttl": TtlLeaseWorkload,
 }

@@ -17,6 +17,7 @@ from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
 from argosy.txn.client.committer import CommitSet, TxnCommitter, coalesce_spans
 from argosy.txn.client.context import CommitHook
+from argosy.txn.client.guard import CommitGuard
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.txn_state import NO_WRITES, TxnState
@@ -26,7 +27,7 @@ from argosy.txn.protocol.config import (
     TRANSACTION_KEYS_MAX,
     WRITE_SET_KEY_BYTES_MAX,
 )
-from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.errors import Aborted, BadInput
 from argosy.txn.protocol.replies import ScanResponse
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
@@ -392,6 +393,10 @@ class KvTransaction:
         self._reserve(0, 0)  # This rejects a snapshot, which never commits.
         self._state.fresh_commit = True
 
+    def add_guard(self, guard: CommitGuard) -> None:
+        """Make the commit depend on a condition."""
+        self._state.guards += (guard,)
+
     def commit(self, find_conflict: bool = False) -> Coro[int]:
         """Commit and return the commit timestamp, or `start_ts` if nothing was written (rule C0).
 
@@ -400,6 +405,8 @@ class KvTransaction:
         """
         state = self._state
         state.require_open()
+        if state.guards:
+            return (yield from self._commit_guarded(find_conflict))
         if state.commit_hook is not None:
             yield from state.commit_hook.before_commit(self)
         state.finished = True
@@ -427,6 +434,19 @@ class KvTransaction:
         commit = self._committer.commit_fresh if state.fresh_commit else self._committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
+
+    def _commit_guarded(self, find_conflict: bool) -> Coro[int]:
+        guards = self._state.guards
+        for guard in guards:
+            yield from guard.verify(self)
+        self._state.guards = ()
+        try:
+            return (yield from self.commit(find_conflict))
+        except Aborted as error:
+            aborted = error
+        for guard in guards:
+            yield from guard.explain_abort(self.database.begin())
+        raise aborted
 
     def record_commit(self, commit_ts: int) -> None:
         """Set `timestamp` after a commit whose outcome was unknown has turned out to be a success."""

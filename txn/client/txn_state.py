@@ -15,6 +15,7 @@ from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
 from argosy.txn.client.committer import coalesce_spans, read_error
 from argosy.txn.client.context import CommitHook
+from argosy.txn.client.guard import CommitGuard
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
@@ -62,6 +63,7 @@ class TxnState:
         self.write_bytes = 0
         self.savepoint: Savepoint | None = None  # set while `KvTransaction.with_savepoint` runs
         self.commit_hook: CommitHook | None = None
+        self.guards: tuple[CommitGuard, ...] = ()
         self.reads: dict[bytes, None] = {}
         self.spans: list[tuple[bytes, bytes]] = []
         self.scanned_rows = 0  # the number of rows found in `spans`

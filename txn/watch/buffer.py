@@ -122,11 +122,12 @@ class ChangeBuffer:
     def _drop_newest(self) -> None:
         """Drop pending timestamps, to be requested again later. The oldest stays, so that the watch makes progress."""
         timestamps = sorted(self._pending)
+        dropped = timestamps[-1]
         while self.pending_bytes > self._bytes_max and len(timestamps) > 1:
             dropped = timestamps.pop()
             self.pending_bytes -= _size_of(self._pending.pop(dropped))
-            self.ceiling = dropped - 1
-        self.frontier.lower_to(self.ceiling)
+        self.frontier.lower_to(dropped - 1)
+        self.ceiling = min(self.ceiling or dropped, dropped - 1)
 
     def mark_progress(self, timestamp: int) -> None:
         """Add an empty batch, unless a batch has reached `timestamp` already. `resolved` must have reached it."""

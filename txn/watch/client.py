@@ -65,8 +65,8 @@ class KvWatch(Watcher):
         This does not wait if the connection has already seen a timestamp as high as `after`.
         """
         if self.after is None:
-            self.after = after = yield from self._fresh_timestamp()
-            self.buffer = ChangeBuffer(self._start, self._end, after, self._buffer_bytes)
+            after = yield from self._fresh_timestamp()
+            self._start_at(after)
         else:
             yield from self._require_past(self.after)
         if not self.closed:
@@ -116,6 +116,10 @@ class KvWatch(Watcher):
             self.buffer = ChangeBuffer(self._start, self._end, self.buffer.resolved, 0)
             self.batches.clear()
             self._signal.set()
+
+    def _start_at(self, after: int) -> None:
+        if self.after is None:  # Of several concurrent calls of `open`, the first decides.
+            self.after, self.buffer = after, ChangeBuffer(self._start, self._end, after, self._buffer_bytes)
 
     def _fresh_timestamp(self) -> Coro[int]:
         timestamp = yield from self._router.get_timestamps(1, self._timeout)

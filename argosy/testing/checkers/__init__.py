@@ -8,6 +8,7 @@ snapshot_invariants.py   invariants of every snapshot of the `bank` and `cycle` 
 sets_counters.py         grow-only sets and counters
 versions.py              reported outcomes and versions, compared with what was read
 ttl_leases.py            expiry of TTL leases, and the deletion of their keys
+watches.py               the changes that watches report, compared with the applied versions
 sql_ledger.py            consistency of the tables of the `sql` workload
 sql_indexes.py           consistency of SQL indexes with their tables
 """

@@ -35,6 +35,7 @@ from argosy.testing.invariants.convergence import (
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker, ObservedStore
 from argosy.testing.invariants.preconditions import PreconditionChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
+from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.testing.sim.network import random_link_model
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
@@ -142,6 +143,8 @@ class Simulation:
         self.world.network.link_model, self.world.network.encode_payloads = random_link_model(seed), rng.random() < 0.1
         create_workload = WORKLOADS[workload] if isinstance(workload, str) else workload
         self.workload: Workload = create_workload(Random(rng.random()), lambda: self.world.now)
+        self.workload.attach_model(self.cluster.safety.mvcc_model)
+        self._watch_checker: WatchReplyChecker | None = None  # Only `run` lowers the limits of watches.
         seeds = [node.address for node in self.cluster.nodes]
         self.admin_client = SimClient(self.world, "operator", seeds)
         admin_args = self.cluster, self.admin_client.spawn, self.admin_client.client.router
@@ -175,6 +178,7 @@ class Simulation:
 
     def _run(self) -> None:
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
+        self._watch_checker = WatchReplyChecker(random_watch_limits(self.world.seed))
         self.bootstrap()
         self._check_queue_bounds()
         self._create_initial_ranges()
@@ -210,14 +214,21 @@ class Simulation:
         self.cluster.compare_replicas()
         if not self._wild_clocks:
             self.workload.check()
+        self._check_convergence(self._watch_checker)
+
+    def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
+        """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
+        router = self.admin_client.client.router
         gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
         wait_for_quiescence(self.world)
         check_replicas_caught_up(self.cluster.nodes, self.world.run)
+        check_watches_freed(self.cluster.nodes, self.world.run)
         check_queues_drained(self.cluster.nodes, self.world.run)
         check_garbage_collected(self.cluster.nodes, gc_ts)
         self.cluster.compare_replicas()
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.check()
+            watch_checker.check(self.cluster.safety.mvcc_model)
 
     def _check_queue_bounds(self) -> None:
         """Check the queue bounds of every running node, and schedule the next check."""
@@ -306,7 +317,10 @@ class Simulation:
             intent_timeout=self._intent_wait_seconds,
             cold_seconds=self.membership.cold_seconds,
             store_class=ObservedStore,
+            watch_limits=None if self._watch_checker is None else self._watch_checker.limits,
         )
+        if self._watch_checker is not None:
+            self._watch_checker.attach(store)
         self.durability_checker.attach(node, store)
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.attach(store)

@@ -222,12 +222,21 @@ class MvccModel:
 
     # -- Final checks ------------------------------------------------------------------------------------------------
 
-    def check(self) -> None:
-        """Check all recorded replies against the versions. Every intent must be resolved first."""
+    def has_intent(self, start: bytes, end: bytes) -> bool:
+        """Return whether a key in [start, end) has an intent."""
+        return any(start <= key < end for key in self._intents)
+
+    def versions(self) -> Versions:
+        """Return all versions that have been applied, including those that were garbage collected since."""
         versions: Versions = {}
         for prefix, suffix, value in self._rows:
             if suffix[:1] == VERSION_SUFFIX and value is not None:
                 versions.setdefault(decode_key(prefix), {})[version_commit_ts(suffix)] = value
+        return versions
+
+    def check(self) -> None:
+        """Check all recorded replies against the versions. Every intent must be resolved first."""
+        versions = self.versions()
         history = _VersionHistory(versions)
         for message, response in self._reads:
             if type(message) is ReadRequest:

@@ -14,6 +14,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql         sql.py              transfers between SQL rows, while indexes are built and dropped
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
+    watches     watches.py          watches under all kinds of writes; every version arrives once and in order
 """
 
 from collections.abc import Callable
@@ -30,6 +31,7 @@ from argosy.testing.workloads.registers import RegisterWorkload
 from argosy.testing.workloads.sets import SetWorkload
 from argosy.testing.workloads.ttl_leases import TtlLeaseWorkload
 from argosy.testing.workloads.versions import VersionWorkload
+from argosy.testing.workloads.watches import WatchWorkload
 
 __all__ = ["WORKLOADS", "Workload"]
 
@@ -58,4 +60,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql": _create_sql_workload,
     "versions": VersionWorkload,
     "ttl": TtlLeaseWorkload,
+    "watches": WatchWorkload,
 }

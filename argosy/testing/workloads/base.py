@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Generator
 from random import Random
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
@@ -10,6 +10,9 @@ from argosy.testing.checkers.history import Outcome
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+
+if TYPE_CHECKING:
+    from argosy.testing.sim.mvcc_model import MvccModel
 
 T = TypeVar("T")
 OperationFields = tuple[float, float, Outcome, int]  # the fields of an `Operation`
@@ -33,6 +36,9 @@ class Workload:
         self.clock = clock
         self.outcomes: dict[str, int] = {}
         self._last_unique_id = 0
+
+    def attach_model(self, model: "MvccModel") -> None:
+        """Take the simulator's record of all applied versions. Most workloads check only what their clients saw."""
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
         """Write the initial data. By default there is none."""

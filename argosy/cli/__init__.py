@@ -4,7 +4,7 @@ Each command family is one module, which holds its click declarations and its im
 
     start.py         start: runs a node
     dev/             dev: runs a local cluster in one terminal
-    keys.py          get, put, delete and scan
+    keys.py          get, put, add, delete, scan and outcome
     leases.py        leases: lists, shows and revokes leases with a time to live
     status.py        status and nodes
     ranges.py        ranges, rules, split, merge and move
@@ -39,8 +39,10 @@ COMMANDS = {
     "argosy.cli.keys": {
         "get": "Print the value of a key.",
         "put": "Set a key to a value.",
+        "add": "Add to a counter.",
         "delete": "Delete a key, or all keys with a prefix.",
         "scan": "List keys and values in key order.",
+        "outcome": "Find out whether a write that timed out was applied.",
     },
     "argosy.cli.leases": {"leases": "List leases, show the keys of one, or revoke it."},
     "argosy.cli.status": {

@@ -1,4 +1,4 @@
-"""The commands `argosy get`, `put`, `delete` and `scan`.
+"""The commands `argosy get`, `put`, `add`, `delete`, `scan` and `outcome`.
 
 Arguments are validated before the database is opened, so that a mistake creates no data directory.
 `argosy/cli/support/notation.py` defines how keys and values are written.
@@ -26,8 +26,10 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TTL_SECONDS_MIN, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.ticket import unpack_ticket
 
 DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. The longest keys fit.
 QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
@@ -69,6 +71,17 @@ def format_options(command: Command) -> Command:
     return option(json_option(command))
 
 
+def if_version_option(command: Command) -> Command:
+    """Add --if-version."""
+    option = click.option(
+        "--if-version",
+        type=click.IntRange(0, COUNTER_MAX),
+        metavar="VERSION",
+        help="Fail unless the key has this version. 0 means that it must not exist.",
+    )
+    return option(command)
+
+
 def listing_options(command: Command) -> Command:
     """Add the options that shape a list of rows."""
     for option in (
@@ -83,28 +96,36 @@ def listing_options(command: Command) -> Command:
 @click.command("get", cls=KeyCommand)
 @click.argument("key")
 @click.option("--prefix", is_flag=True, help="List all keys that start with KEY, as `argosy scan` does.")
+@click.option("--show-version", is_flag=True, help="Print the key's version on a line before the value.")
 @listing_options
 @format_options
 @target_options(OPEN_DATA_HELP)
-def get_command(target: Target, key: str, prefix: bool, text: bool, as_json: bool, **listing: Any) -> None:
+def get_command(
+    target: Target, key: str, prefix: bool, show_version: bool, text: bool, as_json: bool, **listing: Any
+) -> None:
     """Print the value of KEY. The exit status is 1 if the key does not exist.
 
     KEY is UTF-8 text, or hexadecimal after 0x. A pipe or file receives exactly the value's bytes, with no newline
     added. On a terminal, control characters are escaped, a binary value is shown in hexadecimal, and the line is ended.
     """
     key_bytes = _parse_key(key, "KEY", text)
+    if prefix and show_version:
+        raise InvalidArgument("--show-version applies to one key; remove --prefix")
     if prefix:
         _list_rows(target, b"", None, key_bytes, as_json, **listing)
         return
     if any(listing.values()):
         raise InvalidArgument("--limit, --reverse and --keys-only apply to a list of keys; add --prefix")
     with target.open_database() as db:
-        value = db.get(key_bytes)
+        value, version = db.get_versioned(key_bytes) if show_version else (db.get(key_bytes), 0)
     if value is None:
         raise click.ClickException(f"key not found: {notation.format_key(key_bytes)}; `argosy scan` lists the keys")
     if as_json:
-        _print_lines([notation.format_json(key=key_bytes, value=value)])
-    elif sys.stdout.isatty():
+        _print_lines([notation.format_json(key=key_bytes, value=value, **_version_field(version))])
+        return
+    if show_version:
+        _print_lines([str(version)])
+    if sys.stdout.isatty():
         _print_lines([notation.format_for_terminal(value, multiline=True).removesuffix("\n")])
     else:
         sys.stdout.buffer.write(value)
@@ -116,9 +137,13 @@ def get_command(target: Target, key: str, prefix: bool, text: bool, as_json: boo
 @click.option(
     "--ttl", type=TTL_TYPE, metavar="SECONDS", help="Delete the key after this time, unless it is written again."
 )
+@if_version_option
+@click.option("--show-version", is_flag=True, help="Print the key's new version instead of OK.")
 @format_options
 @target_options(CREATE_DATA_HELP)
-def put_command(target: Target, key: str, value: str | None, ttl: float | None, text: bool, as_json: bool) -> None:
+def put_command(
+    target: Target, key: str, value: str | None, show_version: bool, text: bool, as_json: bool, **settings: Any
+) -> None:
     """Set KEY to VALUE.
 
     Both are UTF-8 text, or hexadecimal after 0x. If VALUE is missing or -, the value is exactly the bytes of standard
@@ -136,28 +161,59 @@ def put_command(target: Target, key: str, value: str | None, ttl: float | None, 
             f"the value is larger than the limit of {VALUE_BYTES_MAX} bytes, so nothing was written; compress it, or "
             "divide it among several keys"
         )
+    options = {name: each for name, each in settings.items() if each is not None}
     with target.open_database(create=True) as db:
-        db.put(key_bytes, value_bytes, ttl=ttl)
-    _print_lines([notation.format_json(key=key_bytes, size=len(value_bytes)) if as_json else "OK"])
+        version = db.put(key_bytes, value_bytes, **options)
+    if as_json:
+        fields = _version_field(version if show_version else 0)
+        _print_lines([notation.format_json(key=key_bytes, size=len(value_bytes), **fields)])
+    else:
+        _print_lines([str(version) if show_version else "OK"])
+
+
+@click.command("add", cls=KeyCommand)
+@click.argument("key")
+@click.argument("amount", type=click.IntRange(COUNTER_MIN, COUNTER_MAX), default=1)
+@format_options
+@target_options(CREATE_DATA_HELP)
+def add_command(target: Target, key: str, amount: int, text: bool, as_json: bool) -> None:
+    """Add AMOUNT, by default 1, to the counter at KEY, and print its new value.
+
+    A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. To subtract, write
+    `argosy add -- KEY -5`.
+    """
+    key_bytes = _parse_key(key, "KEY", text)
+    with target.open_database(create=True) as db:
+        total = db.add(key_bytes, amount)
+    _print_lines([notation.format_json(key=key_bytes, value=total) if as_json else str(total)])
 
 
 @click.command("delete", cls=KeyCommand)
 @click.argument("key")
 @click.option("--prefix", is_flag=True, help="Delete all keys that start with KEY.")
 @click.option("--yes", is_flag=True, help="Allow an empty prefix, and a delete that needs several transactions.")
+@if_version_option
 @format_options
 @target_options(OPEN_DATA_HELP)
-def delete_command(target: Target, key: str, prefix: bool, yes: bool, text: bool, as_json: bool) -> None:
+def delete_command(
+    target: Target, key: str, prefix: bool, yes: bool, if_version: int | None, text: bool, as_json: bool
+) -> None:
     """Delete KEY, and print how many keys were deleted. A missing key is not an error.
 
     KEY is UTF-8 text, or hexadecimal after 0x. With --prefix, the keys are deleted in one transaction. If they are too
     many for that, nothing is deleted unless you pass --yes, which deletes them in batches. SQL tables are not affected.
     """
     key_bytes = _parse_key(key, "KEY", text)
+    if prefix and if_version is not None:
+        raise InvalidArgument("--if-version applies to one key; remove --prefix")
     if prefix and not key_bytes and not yes:
         raise NotConfirmed("an empty prefix matches every key, so nothing was deleted; pass --yes to delete them all")
     with target.open_database() as db:
-        count = _delete_prefix(db, key_bytes, yes) if prefix else db.run(_delete_key, key_bytes)
+        if if_version is not None:
+            db.delete(key_bytes, if_version=if_version)
+            count = 1 if if_version else 0
+        else:
+            count = _delete_prefix(db, key_bytes, yes) if prefix else db.run(_delete_key, key_bytes)
     _print_lines([notation.format_json(deleted=count) if as_json else f"deleted {output.format_count(count, 'key')}"])
 
 
@@ -193,6 +249,28 @@ def scan_command(
     _list_rows(target, first, last, _parse_key(prefix or "", "PREFIX", text), **listing)
 
 
+@click.command("outcome")
+@click.argument("ticket")
+@json_option
+@target_options(OPEN_DATA_HELP)
+def outcome_command(target: Target, ticket: str, as_json: bool) -> None:
+    """Print whether a write with an unknown outcome was applied. The answer is final.
+
+    TICKET is the hexadecimal string from the write's error message.
+    """
+    try:
+        ticket_bytes = bytes.fromhex(ticket)
+        unpack_ticket(ticket_bytes)
+    except ValueError as error:
+        raise InvalidArgument("TICKET is damaged or incomplete; copy all of it from the error message") from error
+    with target.open_database() as db:
+        version = db.outcome(ticket_bytes) or 0
+    if as_json:
+        _print_lines([notation.format_json(applied=version > 0, version=version)])
+    else:
+        _print_lines([f"applied with version {version}" if version else "not applied"])
+
+
 # -- Arguments and output ----------------------------------------------------------------------------------------------
 
 
@@ -215,6 +293,11 @@ def _parse_key(argument: str, name: str, as_text: bool) -> bytes:
     except BadInput as error:
         raise InvalidArgument(f"{error}; use a shorter {name}") from error
     return key
+
+
+def _version_field(version: int) -> dict[str, int]:
+    """Return the JSON field for a version that was asked for, or none if `version` is 0."""
+    return {"version": version} if version else {}
 
 
 def _list_rows(

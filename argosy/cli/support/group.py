@@ -9,9 +9,9 @@ from typing import Any
 import click
 from click.shell_completion import CompletionItem
 
-from argosy import Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.cli.support.streams import flush, flushed_on_exit
 from argosy.node.base.errors import NodeError
+from argosy.txn.protocol.errors import OPERATION_ERRORS, OutcomeUnknown
 
 
 class _LazyCommands(UserDict[str, Any]):
@@ -51,7 +51,10 @@ class CliGroup(click.Group):
         """Run the command, and turn errors that the user can act on into one line and exit status 1."""
         try:
             return super().invoke(ctx)
-        except (NodeError, Unavailable, Aborted, OutcomeUnknown, BadInput) as error:
+        except OutcomeUnknown as error:
+            hint = f", with `argosy outcome {error.ticket.hex()}`" if error.ticket else ""
+            raise click.ClickException(f"{error}{hint}") from error
+        except (NodeError, *OPERATION_ERRORS) as error:
             raise click.ClickException(str(error)) from error
         except OSError as error:
             from argosy.node.storage.disk.space import DISK_FULL_ERRNOS

@@ -12,7 +12,7 @@
 bytes, and text is encoded as UTF-8. A valid operation can fail in three ways:
 
 - `Aborted`: the transaction did not commit, and can be retried.
-- `OutcomeUnknown`: the transaction may have committed.
+- `OutcomeUnknown`: the transaction may have committed. `db.outcome(error.ticket)` tells whether it has.
 - `Unavailable`: the cluster did not respond in time, and nothing was written.
 
 A `NodeError` means that a database could not be opened, or that its node has stopped. `ArgosyError` is the base class

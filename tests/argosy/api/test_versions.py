@@ -180,7 +180,7 @@ def test_run_survives_an_outage_longer_than_its_timeout(applied):
             runs.append(tx)
 
         async def recover():
-            await trio.sleep(11)
+            await cluster.run_for(11)
             cluster.heal()
             for node in NODES.difference(cluster.running):
                 cluster.restart(node)

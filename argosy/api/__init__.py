@@ -6,6 +6,7 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for asyncio and trio.
 - `mapping/`: mappings of Python objects, and the encodings of their keys and values.
 - `coordination/`: leases and the other objects for coordination between processes.
+- `recipe_methods`: the methods of both databases that create locks, elections, queues and the like.
 - `decorator`: the `transactional` decorator.
 - `retry`: backoff and deadline for retrying aborted transactions.
 - `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.

@@ -12,6 +12,7 @@ from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, 
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
+from argosy.api.recipe_methods import AsyncRecipeMethods, Holder, guard_with
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
@@ -173,8 +174,15 @@ class AsyncTransaction(AsyncKeyValueBase):
         """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
         return await self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
 
+    def guard(self, holder: Holder) -> Awaitable[None]:
+        """Commit only while a lock, a permit, a term or a taken queue item is held: `await tx.guard(lock)`.
 
-class AsyncDatabase(AsyncKeyValueBase):
+        Raises `LockLost`, now or at the commit, if it is not. The commit is guarded even if this call is cancelled.
+        """
+        return self._runner.run(guard_with(self._txn, holder))
+
+
+class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods):
     """An open database, which any number of tasks may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not

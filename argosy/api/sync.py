@@ -14,6 +14,7 @@ from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, 
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
+from argosy.api.recipe_methods import Holder, RecipeMethods, guard_with
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro, Send
 from argosy.ranges.routing.router import Router
@@ -191,8 +192,15 @@ class Transaction(KeyValueBase):
         """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
         return self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
 
+    def guard(self, holder: Holder) -> None:
+        """Commit only while a lock, a permit, a term or a taken queue item is held.
 
-class Database(KeyValueBase):
+        Raises `LockLost`, now or at the commit, if it is not. A holder that paused past its lease cannot write.
+        """
+        self._runner.run(guard_with(self._txn, holder))
+
+
+class Database(KeyValueBase, RecipeMethods):
     """An open database, which any number of threads may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not

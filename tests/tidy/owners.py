@@ -44,10 +44,12 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/transport/sockets.py",
         "node/transport/local_socket.py",
         "argosy/cli/dev/layout.py",
+        "argosy/api/coordination/recipes/checks.py",
         "bench/*",
     ),
     "select": ("node/storage/state/writer_client.py", "bench/harness/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
+    "http": ("argosy/api/coordination/recipes/checks.py", "bench/*"),
     "ssl": ("node/transport/tls.py",),
     # threads and processes
     "threading": (
@@ -62,6 +64,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/runtime/handles/*",
         "argosy/runtime/shared/standby.py",
         "argosy/cli/dev/node.py",
+        "argosy/cli/support/supervised.py",
+        "argosy/api/coordination/recipes/checks.py",
         SHELL,
         "bench/*",
     ),
@@ -74,7 +78,13 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "multiprocessing": (),
     "concurrent": (),
     "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "bench/*"),
-    "subprocess": ("node/base/child_process.py", "argosy/cli/dev/supervisor.py", SHELL, "bench/*"),
+    "subprocess": (
+        "node/base/child_process.py",
+        "argosy/cli/dev/supervisor.py",
+        "argosy/cli/support/supervised.py",
+        SHELL,
+        "bench/*",
+    ),
     "signal": (
         "node/base/child_process.py",
         "node/storage/state/writer_process.py",

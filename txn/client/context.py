@@ -21,6 +21,7 @@ class ConnectionContext:
     - `on_close`, if set, is work that the runtime runs before it closes the connection. It must end soon.
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
     - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
+    - `recipes` is likewise its `RecipeClient` (`txn/recipes/client.py`).
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -29,6 +30,7 @@ class ConnectionContext:
         self.on_close: Callable[[], Coro[None]] | None = None
         self.leases: object = None
         self.watches: object = None
+        self.recipes: object = None
 
 
 class CommitHook:

@@ -1,4 +1,5 @@
 """The public objects for coordination between processes. Each module is imported when its feature is first used.
 
 - `leases`: `Lease` and `AsyncLease`, and the writes of keys with a lease or a TTL.
+- `recipes/`: locks, elections, semaphores, barriers, queues and the service registry.
 """

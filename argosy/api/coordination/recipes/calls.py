@@ -1,0 +1,92 @@
+"""Calls that leave nothing behind when they are interrupted or cancelled, and other helpers of the wrappers.
+
+A closed coroutine cannot send requests, and a task may be cancelled after its coroutine has already succeeded. The
+caller's side therefore starts the cleanup.
+"""
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from contextlib import AbstractAsyncContextManager, suppress
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import NodeError
+from argosy.txn.recipes.view import Observer
+
+if TYPE_CHECKING:
+    from argosy.api.asynchronous import AsyncRunner
+    from argosy.api.sync import Runner
+
+T = TypeVar("T")
+Manager = TypeVar("Manager", bound=AbstractAsyncContextManager[Any])
+
+
+def run_or_undo(runner: "Runner", coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
+    """Run a coroutine. After any exception, including Ctrl-C, run `undo` before raising it."""
+    try:
+        return runner.run(coroutine)
+    except BaseException:
+        with suppress(NodeError):  # The leases of a closed database end by themselves.
+            runner.run(undo())
+        raise
+
+
+async def await_or_undo(runner: "AsyncRunner", coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
+    """Run a coroutine. After any exception, including a cancellation, start `undo` in the background."""
+    try:
+        return await runner.run(coroutine)
+    except BaseException:
+        runner.spawn(undo())
+        raise
+
+
+class Changes(Iterator[T]):
+    """The present value of an observer, and then each different one. An interrupted wait can be repeated."""
+
+    def __init__(self, runner: "Runner", observer: Observer[T]) -> None:
+        self._runner = runner
+        self._observer = observer
+
+    def __next__(self) -> T:
+        self._runner.run(self._observer.wait_for_change())
+        return self._observer.deliver()
+
+
+class AsyncChanges(AsyncIterator[T]):
+    """The present value of an observer, and then each different one. A cancelled wait can be repeated."""
+
+    def __init__(self, runner: "AsyncRunner", observer: Observer[T]) -> None:
+        self._runner = runner
+        self._observer = observer
+
+    async def __anext__(self) -> T:
+        await self._runner.run(self._observer.wait_for_change())
+        return self._observer.deliver()
+
+
+class Pending(Coroutine[Any, Any, Manager], Generic[Manager]):
+    """A call whose result is an async context manager. It can be awaited, run as a task, or entered directly."""
+
+    def __init__(self, call: Coroutine[Any, Any, Manager]) -> None:
+        self._call = call
+
+    def __await__(self) -> Any:
+        return self._call.__await__()
+
+    def send(self, value: Any) -> Any:
+        """Resume the call."""
+        return self._call.send(value)
+
+    def throw(self, *error: Any) -> Any:  # type: ignore[override]
+        """Raise an exception in the call."""
+        return self._call.throw(*error)
+
+    def close(self) -> None:
+        """Close the call."""
+        self._call.close()
+
+    async def __aenter__(self) -> Manager:
+        self._result = await self._call
+        return self._result
+
+    def __aexit__(self, *error: Any) -> Awaitable[bool | None]:
+        return self._result.__aexit__(*error)

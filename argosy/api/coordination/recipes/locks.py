@@ -1,0 +1,201 @@
+"""Locks, semaphore permits and the terms of elected leaders, all of which can guard a transaction."""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Self
+
+from argosy.api.coordination.recipes.calls import await_or_undo, run_or_undo
+from argosy.node.base.coroutine import Coro
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import BadInput
+from argosy.txn.recipes.lock import Contender
+from argosy.txn.recipes.names import check_timeout
+
+if TYPE_CHECKING:
+    from argosy.api.asynchronous import AsyncRunner
+    from argosy.api.sync import Runner
+
+
+class _Holder:
+    """The state of the latest acquisition."""
+
+    def __init__(self, contender: Contender) -> None:
+        self._contender = contender
+
+    @property
+    def token(self) -> int:
+        """The fencing token, which is higher for each later holder of a lock. It is 0 before the acquisition."""
+        return self._contender.token
+
+    @property
+    def held(self) -> bool:
+        """Whether this is held, as far as the client can tell without a request. Only `tx.guard` is certain.
+
+        It becomes false before the lease can expire, and true again if the lease turns out to have survived.
+        """
+        return self._contender.held
+
+    def _acquired(self) -> Contender:
+        if not self._contender.token:
+            raise BadInput(f"{self._contender.description} has not been acquired; enter it or call `acquire` first")
+        return self._contender
+
+    def _guard(self, transaction: KvTransaction) -> Coro[None]:
+        return self._acquired().guard(transaction)
+
+    def __repr__(self) -> str:
+        return f"<{self._contender.description}, {f'held with token {self.token}' if self.held else 'not held'}>"
+
+
+class _Reusable(_Holder):
+    """A holder that can acquire again after its release."""
+
+    def __init__(self, new_contender: Callable[[], Contender], timeout: float | None) -> None:
+        super().__init__(new_contender())  # This checks the arguments.
+        self._new_contender = new_contender
+        self._timeout = check_timeout(timeout)
+        self._in_use: dict[None, Contender] = {}  # `setdefault` decides atomically between threads.
+
+    def _begin(self) -> Contender:
+        contender = self._new_contender()
+        if self._in_use.setdefault(None, contender) is not contender:
+            raise BadInput(
+                f"this object for {contender.description} is already in use; it is not reentrant, and each thread or "
+                "task needs its own object from the database"
+            )
+        self._contender = contender
+        return contender
+
+    def _end(self) -> Contender | None:
+        """Make the object reusable, and return the acquisition that is to be released, if any."""
+        return self._in_use.pop(None, None) if self._contender.token else None
+
+    def _timeout_error(self) -> TimeoutError:
+        return TimeoutError(f"{self._contender.description} was not acquired in time, because others hold it")
+
+
+class _SyncHolder(_Holder):
+    _runner: "Runner"
+
+    def wait_lost(self, timeout: float | None = None) -> bool:
+        """Wait until `held` is false, and return True. Returns False if it is still held after `timeout` seconds."""
+        return self._runner.run(self._acquired().wait_lost(check_timeout(timeout)))
+
+    def _release(self, contender: Contender | None) -> None:
+        if contender is not None:
+            run_or_undo(self._runner, contender.entry.remove(), contender.entry.abandon)
+
+
+class _AsyncHolder(_Holder):
+    _runner: "AsyncRunner"
+
+    async def wait_lost(self, timeout: float | None = None) -> bool:
+        """Wait until `held` is false, and return True. Returns False if it is still held after `timeout` seconds."""
+        return await self._runner.run(self._acquired().wait_lost(check_timeout(timeout)))
+
+    async def _release(self, contender: Contender | None) -> None:
+        if contender is not None:
+            await await_or_undo(self._runner, contender.entry.remove(), contender.entry.abandon)
+
+
+class Lock(_Reusable, _SyncHolder):
+    """One contender for a lock or for a permit of a semaphore. `with` acquires and releases it."""
+
+    def __init__(self, runner: "Runner", new_contender: Callable[[], Contender], timeout: float | None) -> None:
+        super().__init__(new_contender, timeout)
+        self._runner = runner
+
+    def acquire(self, timeout: float | None = None) -> Self:
+        """Wait for the lock. Raises `TimeoutError` after `timeout` seconds, by default those given at its creation."""
+        if not self.try_acquire(self._timeout if timeout is None else timeout):
+            raise self._timeout_error()
+        return self
+
+    def try_acquire(self, timeout: float | None = 0.0) -> bool:
+        """Acquire the lock if it is free or becomes free within `timeout` seconds, and return whether it did."""
+        seconds, contender, acquired = check_timeout(timeout), self._begin(), False
+        try:
+            acquired = run_or_undo(self._runner, contender.acquire(seconds), contender.entry.abandon)
+        finally:
+            if not acquired:
+                self._in_use.clear()
+        return acquired
+
+    def release(self) -> None:
+        """Release the lock, if it was acquired. If the cluster is unreachable, that finishes in the background."""
+        self._release(self._end())
+
+    def __enter__(self) -> Self:
+        return self.acquire()
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
+
+
+class AsyncLock(_Reusable, _AsyncHolder):
+    """One contender for a lock or for a permit of a semaphore. `async with` acquires and releases it."""
+
+    def __init__(self, runner: "AsyncRunner", new_contender: Callable[[], Contender], timeout: float | None) -> None:
+        super().__init__(new_contender, timeout)
+        self._runner = runner
+
+    async def acquire(self, timeout: float | None = None) -> Self:
+        """Wait for the lock. Raises `TimeoutError` after `timeout` seconds, by default those given at its creation."""
+        if not await self.try_acquire(self._timeout if timeout is None else timeout):
+            raise self._timeout_error()
+        return self
+
+    async def try_acquire(self, timeout: float | None = 0.0) -> bool:
+        """Acquire the lock if it is free or becomes free within `timeout` seconds, and return whether it did."""
+        seconds, contender, acquired = check_timeout(timeout), self._begin(), False
+        try:
+            acquired = await await_or_undo(self._runner, contender.acquire(seconds), contender.entry.abandon)
+        finally:
+            if not acquired:
+                self._in_use.clear()
+        return acquired
+
+    async def release(self) -> None:
+        """Release the lock, if it was acquired. After a cancellation or timeout, that finishes in the background."""
+        await self._release(self._end())
+
+    async def __aenter__(self) -> Self:
+        return await self.acquire()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.release()
+
+
+class Term(_SyncHolder):
+    """The leadership that a campaign has won. The end of a `with` block resigns it."""
+
+    def __init__(self, runner: "Runner", contender: Contender) -> None:
+        super().__init__(contender)
+        self._runner = runner
+
+    def resign(self) -> None:
+        """Let the next candidate lead. Resigning again does nothing."""
+        self._release(self._contender)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.resign()
+
+
+class AsyncTerm(_AsyncHolder):
+    """The leadership that a campaign has won. The end of an `async with` block resigns it."""
+
+    def __init__(self, runner: "AsyncRunner", contender: Contender) -> None:
+        super().__init__(contender)
+        self._runner = runner
+
+    async def resign(self) -> None:
+        """Let the next candidate lead. Resigning again does nothing."""
+        await self._release(self._contender)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.resign()

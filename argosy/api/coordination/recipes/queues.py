@@ -1,0 +1,174 @@
+"""Work queues, and the items that consumers have taken from them."""
+
+from collections.abc import Awaitable
+from typing import Self
+
+from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.api.asynchronous import AsyncRunner, AsyncTransaction
+from argosy.api.coordination.recipes.calls import Pending, await_or_undo, run_or_undo
+from argosy.api.sync import Runner, Transaction
+from argosy.node.base.coroutine import Coro
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import BadType
+from argosy.txn.recipes.names import check_timeout
+from argosy.txn.recipes.queue import Claim, Item, KvQueue
+
+VISIBILITY_SECONDS = 30.0
+
+
+def _attempt_of(tx: object) -> KvTransaction:
+    if not isinstance(tx, Transaction | AsyncTransaction):
+        raise BadType(f"tx must be a transaction, from db.run or db.transaction, not {type(tx).__name__}")
+    return tx._txn
+
+
+def _optional_attempt(tx: object) -> KvTransaction | None:
+    return None if tx is None else _attempt_of(tx)
+
+
+class _ClaimedBase:
+    def __init__(self, claim: Claim, item: Item) -> None:
+        self.id, self.value, self.deliveries = item.id, item.value, item.deliveries
+        self._claim = claim
+        self._handled = False  # whether the caller has acknowledged or released the item
+
+    def _guard(self, transaction: KvTransaction) -> Coro[None]:
+        return self._claim.guard(transaction)
+
+    def _ack(self, tx: object) -> Coro[None]:
+        coroutine = self._claim.ack(_optional_attempt(tx))
+        self._handled = True
+        return coroutine
+
+    def __repr__(self) -> str:
+        return f"<queue item {self.id}, delivery {self.deliveries}>"
+
+
+class ClaimedItem(_ClaimedBase):
+    """An item that is hidden from other consumers for a time. It has the `id`, `value` and `deliveries` of an `Item`.
+
+    A `with` block acknowledges it at the end, or releases it if the block raises.
+    """
+
+    def __init__(self, runner: Runner, claim: Claim, item: Item) -> None:
+        super().__init__(claim, item)
+        self._runner = runner
+
+    def ack(self, tx: Transaction | None = None) -> None:
+        """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
+        self._runner.run(self._ack(tx))
+
+    def extend(self) -> None:
+        """Restart the visibility timeout. Raises `LockLost` if it has run out."""
+        self._runner.run(self._claim.extend())
+
+    def release(self) -> None:
+        """Return the item to its place in the queue, unless it was acknowledged."""
+        self._handled = True
+        run_or_undo(self._runner, self._claim.release(), self._claim.abandon)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None:
+            self._runner.run(self._claim.abandon())
+        elif not self._handled:
+            self.ack()
+
+
+class AsyncClaimedItem(_ClaimedBase):
+    """An item that is hidden from other consumers for a time. It has the `id`, `value` and `deliveries` of an `Item`.
+
+    An `async with` block acknowledges it at the end, or releases it if the block raises.
+    """
+
+    def __init__(self, runner: AsyncRunner, claim: Claim, item: Item) -> None:
+        super().__init__(claim, item)
+        self._runner = runner
+
+    def ack(self, tx: AsyncTransaction | None = None) -> Awaitable[None]:
+        """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
+        return self._runner.run(self._ack(tx))
+
+    async def extend(self) -> None:
+        """Restart the visibility timeout. Raises `LockLost` if it has run out."""
+        await self._runner.run(self._claim.extend())
+
+    async def release(self) -> None:
+        """Return the item to its place in the queue, unless it was acknowledged."""
+        self._handled = True
+        await await_or_undo(self._runner, self._claim.release(), self._claim.abandon)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None:
+            self._runner.spawn(self._claim.abandon())
+        elif not self._handled:
+            await self.ack()
+
+
+class Queue:
+    """A durable work queue. It need not be created first, and threads may share it."""
+
+    def __init__(self, queue: KvQueue, runner: Runner) -> None:
+        self.name = queue.name
+        self._queue = queue
+        self._runner = runner
+
+    def put(self, value: BytesOrStr, *, tx: Transaction | None = None) -> str:
+        """Append an item, at once or when `tx` commits, and return its id."""
+        return self._runner.run(self._queue.put(as_bytes(value), _optional_attempt(tx)))
+
+    def take(self, *, visibility: float = VISIBILITY_SECONDS, timeout: float | None = None) -> ClaimedItem:
+        """Wait for an item, and hide it from other consumers for `visibility` seconds. Raises `TimeoutError`.
+
+        The item is delivered again unless it is acknowledged in that time.
+        """
+        claim = Claim(self._queue, visibility)
+        item = run_or_undo(self._runner, claim.take(check_timeout(timeout)), claim.abandon)
+        return ClaimedItem(self._runner, claim, item)
+
+    def pop(self, tx: Transaction) -> Item | None:
+        """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
+        return self._runner.run(self._queue.pop(_attempt_of(tx)))
+
+    def count(self) -> int:
+        """Return the number of items, including those that are taken and not yet acknowledged."""
+        return self._runner.run(self._queue.count())
+
+
+class AsyncQueue:
+    """A durable work queue. It need not be created first, and tasks may share it."""
+
+    def __init__(self, queue: KvQueue, runner: AsyncRunner) -> None:
+        self.name = queue.name
+        self._queue = queue
+        self._runner = runner
+
+    async def put(self, value: BytesOrStr, *, tx: AsyncTransaction | None = None) -> str:
+        """Append an item, at once or when `tx` commits, and return its id."""
+        return await self._runner.run(self._queue.put(as_bytes(value), _optional_attempt(tx)))
+
+    def take(
+        self, *, visibility: float = VISIBILITY_SECONDS, timeout: float | None = None
+    ) -> Pending[AsyncClaimedItem]:
+        """Wait for an item, with `await` or `async with`, and hide it for `visibility` seconds. Raises `TimeoutError`.
+
+        The item is delivered again unless it is acknowledged in that time.
+        """
+        return Pending(self._take(Claim(self._queue, visibility), check_timeout(timeout)))
+
+    async def _take(self, claim: Claim, seconds: float | None) -> AsyncClaimedItem:
+        item = await await_or_undo(self._runner, claim.take(seconds), claim.abandon)
+        return AsyncClaimedItem(self._runner, claim, item)
+
+    async def pop(self, tx: AsyncTransaction) -> Item | None:
+        """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
+        return await self._runner.run(self._queue.pop(_attempt_of(tx)))
+
+    async def count(self) -> int:
+        """Return the number of items, including those that are taken and not yet acknowledged."""
+        return await self._runner.run(self._queue.count())

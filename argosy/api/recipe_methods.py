@@ -1,0 +1,238 @@
+"""The methods of `Database` and `AsyncDatabase` that create coordination objects.
+
+Each imports what it needs when it is called, so a program that does not coordinate loads none of it. Unless a `lease`
+is given, a lock, candidate, party or instance lives on the connection's shared lease.
+"""
+
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from argosy.node.base.coroutine import Coro
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import BadType
+
+if TYPE_CHECKING:
+    from argosy.api.asynchronous import AsyncRunner
+    from argosy.api.coordination.leases import AsyncLease, Lease
+    from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
+    from argosy.api.coordination.recipes.calls import Pending
+    from argosy.api.coordination.recipes.checks import Check
+    from argosy.api.coordination.recipes.elections import AsyncElection, Election
+    from argosy.api.coordination.recipes.locks import AsyncLock, Lock
+    from argosy.api.coordination.recipes.queues import AsyncQueue, Queue
+    from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
+    from argosy.api.sync import Runner
+    from argosy.txn.leases.renewal import KvLease
+    from argosy.txn.recipes.lock import Contender
+    from argosy.txn.recipes.registry import Instance, KvRegistration
+
+
+class Holder(Protocol):
+    """A lock, a permit, a term or a taken queue item."""
+
+    def _guard(self, transaction: KvTransaction) -> Coro[None]: ...
+
+
+def guard_with(transaction: KvTransaction, holder: Holder) -> Coro[None]:
+    """Guard a transaction, and return the coroutine that checks the guard at once."""
+    if not hasattr(holder, "_guard"):
+        raise BadType(f"guard takes a lock, a permit, a term or a taken queue item, not {type(holder).__name__}")
+    return holder._guard(transaction)
+
+
+def _kv_lease(lease: object) -> "KvLease | None":
+    from argosy.api.coordination.leases import LeaseBase
+
+    if lease is None:
+        return None
+    if not isinstance(lease, LeaseBase):
+        raise BadType(f"lease must be a lease from db.lease, not {type(lease).__name__}")
+    return lease.core
+
+
+def _lock_contenders(core: KvDatabase, name: str, lease: object) -> "Callable[[], Contender]":
+    from argosy.txn.recipes.lock import Contender
+    from argosy.txn.recipes.names import LOCK
+
+    return partial(Contender, core, LOCK, name, lease=_kv_lease(lease))
+
+
+def _permit_contenders(core: KvDatabase, name: str, permits: int, lease: object) -> "Callable[[], Contender]":
+    from argosy.txn.recipes.lock import Contender
+    from argosy.txn.recipes.names import SEMAPHORE, check_count
+
+    return partial(Contender, core, SEMAPHORE, name, check_count(permits, "permits"), lease=_kv_lease(lease))
+
+
+def _registration(
+    core: KvDatabase, name: str, address: str, metadata: object, check: object, ttl: float | None, lease: object
+) -> "KvRegistration":
+    from argosy.api.coordination.recipes.checks import ThreadProbe
+    from argosy.txn.recipes.registry import KvRegistration
+
+    probe = None if check is None else ThreadProbe(check)
+    return KvRegistration(core, name, address, metadata, probe, ttl, _kv_lease(lease))
+
+
+class RecipeMethods:
+    """The coordination methods of `Database`."""
+
+    _core: KvDatabase
+    _runner: "Runner"
+
+    def lock(self, name: str, *, timeout: float | None = None, lease: "Lease | None" = None) -> "Lock":
+        """Return a contender for the lock `name`: `with db.lock("job") as lock:`.
+
+        Waiters are served in order, and raise `TimeoutError` after `timeout` seconds. A lock can be lost while its
+        holder is paused or cut off, so pass it to `tx.guard` in the transactions that depend on it.
+        """
+        from argosy.api.coordination.recipes.locks import Lock
+
+        return Lock(self._runner, _lock_contenders(self._core, name, lease), timeout)
+
+    def semaphore(
+        self, name: str, permits: int, *, timeout: float | None = None, lease: "Lease | None" = None
+    ) -> "Lock":
+        """Return a contender for one of the `permits` of the semaphore `name`. It is used like a lock."""
+        from argosy.api.coordination.recipes.locks import Lock
+
+        return Lock(self._runner, _permit_contenders(self._core, name, permits, lease), timeout)
+
+    def election(self, name: str, *, lease: "Lease | None" = None) -> "Election":
+        """Return the election `name`, to campaign in it or to observe it."""
+        from argosy.api.coordination.recipes.elections import Election
+
+        return Election(self._core, self._runner, name, _kv_lease(lease))
+
+    def barrier(self, name: str, parties: int, *, lease: "Lease | None" = None) -> "Barrier":
+        """Return the barrier `name`, whose `wait` returns once `parties` callers wait."""
+        from argosy.api.coordination.recipes.barriers import Barrier
+
+        return Barrier(self._core, self._runner, name, parties, _kv_lease(lease))
+
+    def queue(self, name: str) -> "Queue":
+        """Return the work queue `name`."""
+        from argosy.api.coordination.recipes.queues import Queue
+        from argosy.txn.recipes.queue import KvQueue
+
+        return Queue(KvQueue(self._core, name), self._runner)
+
+    def next_id(self) -> int:
+        """Return a number that is unique in the cluster, and above all that were returned earlier. There are gaps."""
+        from argosy.txn.recipes.client import next_id
+
+        return self._runner.run(next_id(self._core))
+
+    def register(
+        self,
+        name: str,
+        address: str,
+        *,
+        metadata: Mapping[str, str] | None = None,
+        check: "Check | None" = None,
+        ttl: float | None = None,
+        lease: "Lease | None" = None,
+    ) -> "Registration":
+        """Register an instance of the service `name`, until it is deregistered or this process goes away.
+
+        `check` is `argosy.Http(url)` or `argosy.Tcp(address)`, and runs in this process. With `ttl`, the instance is
+        removed unless `heartbeat` is called at least every `ttl` seconds.
+        """
+        from argosy.api.coordination.recipes.services import Registration
+
+        return Registration(self._runner, _registration(self._core, name, address, metadata, check, ttl, lease))
+
+    def services(self, name: str | None = None, *, passing: bool = True) -> "list[Instance]":
+        """Return the instances of the service `name`, or of all services. `passing=False` includes critical ones."""
+        return next(self.watch_services(name, passing=passing))
+
+    def watch_services(self, name: str | None = None, *, passing: bool = True) -> "Iterator[list[Instance]]":
+        """Iterate over the result of `services`, now and after each change. The iteration never ends."""
+        from argosy.api.coordination.recipes.calls import Changes
+        from argosy.txn.recipes.registry import observe_instances
+
+        return Changes(self._runner, observe_instances(self._core, name, passing))
+
+
+class AsyncRecipeMethods:
+    """The coordination methods of `AsyncDatabase`."""
+
+    _core: KvDatabase
+    _runner: "AsyncRunner"
+
+    def lock(self, name: str, *, timeout: float | None = None, lease: "AsyncLease | None" = None) -> "AsyncLock":
+        """Return a contender for the lock `name`: `async with db.lock("job") as lock:`.
+
+        Waiters are served in order, and raise `TimeoutError` after `timeout` seconds. A lock can be lost while its
+        holder is paused or cut off, so pass it to `tx.guard` in the transactions that depend on it.
+        """
+        from argosy.api.coordination.recipes.locks import AsyncLock
+
+        return AsyncLock(self._runner, _lock_contenders(self._core, name, lease), timeout)
+
+    def semaphore(
+        self, name: str, permits: int, *, timeout: float | None = None, lease: "AsyncLease | None" = None
+    ) -> "AsyncLock":
+        """Return a contender for one of the `permits` of the semaphore `name`. It is used like a lock."""
+        from argosy.api.coordination.recipes.locks import AsyncLock
+
+        return AsyncLock(self._runner, _permit_contenders(self._core, name, permits, lease), timeout)
+
+    def election(self, name: str, *, lease: "AsyncLease | None" = None) -> "AsyncElection":
+        """Return the election `name`, to campaign in it or to observe it."""
+        from argosy.api.coordination.recipes.elections import AsyncElection
+
+        return AsyncElection(self._core, self._runner, name, _kv_lease(lease))
+
+    def barrier(self, name: str, parties: int, *, lease: "AsyncLease | None" = None) -> "AsyncBarrier":
+        """Return the barrier `name`, whose `wait` returns once `parties` callers wait."""
+        from argosy.api.coordination.recipes.barriers import AsyncBarrier
+
+        return AsyncBarrier(self._core, self._runner, name, parties, _kv_lease(lease))
+
+    def queue(self, name: str) -> "AsyncQueue":
+        """Return the work queue `name`."""
+        from argosy.api.coordination.recipes.queues import AsyncQueue
+        from argosy.txn.recipes.queue import KvQueue
+
+        return AsyncQueue(KvQueue(self._core, name), self._runner)
+
+    async def next_id(self) -> int:
+        """Return a number that is unique in the cluster, and above all that were returned earlier. There are gaps."""
+        from argosy.txn.recipes.client import next_id
+
+        return await self._runner.run(next_id(self._core))
+
+    def register(
+        self,
+        name: str,
+        address: str,
+        *,
+        metadata: Mapping[str, str] | None = None,
+        check: "Check | None" = None,
+        ttl: float | None = None,
+        lease: "AsyncLease | None" = None,
+    ) -> "Pending[AsyncRegistration]":
+        """Register an instance of the service `name`, with `await` or `async with`.
+
+        `check` is `argosy.Http(url)` or `argosy.Tcp(address)`, and runs in this process. With `ttl`, the instance is
+        removed unless `heartbeat` is called at least every `ttl` seconds.
+        """
+        from argosy.api.coordination.recipes.calls import Pending
+        from argosy.api.coordination.recipes.services import AsyncRegistration
+
+        registration = _registration(self._core, name, address, metadata, check, ttl, lease)
+        return Pending(AsyncRegistration(self._runner, registration)._register())
+
+    async def services(self, name: str | None = None, *, passing: bool = True) -> "list[Instance]":
+        """Return the instances of the service `name`, or of all services. `passing=False` includes critical ones."""
+        return await anext(self.watch_services(name, passing=passing))
+
+    def watch_services(self, name: str | None = None, *, passing: bool = True) -> "AsyncIterator[list[Instance]]":
+        """Iterate over the result of `services`, now and after each change. The iteration never ends."""
+        from argosy.api.coordination.recipes.calls import AsyncChanges
+        from argosy.txn.recipes.registry import observe_instances
+
+        return AsyncChanges(self._runner, observe_instances(self._core, name, passing))

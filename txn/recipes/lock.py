@@ -1,0 +1,135 @@
+"""Locks, leaderships and semaphore permits, which are all places in a line of entries (rules D1 and D3)."""
+
+from struct import Struct
+from typing import Final
+
+from argosy.node.base.coroutine import Coro, Spawn, Wait
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.renewal import KvLease
+from argosy.txn.protocol.errors import BadInput, LeaseExpired
+from argosy.txn.recipes.deadline import Deadline
+from argosy.txn.recipes.entry import Entry
+from argosy.txn.recipes.guard import guard
+from argosy.txn.recipes.names import check_entry_value, name_prefix
+from argosy.txn.recipes.view import SpanView
+
+ENTRY_HEADER: Final = Struct(">I")  # the number of permits, which a candidate's value follows
+WAIT_SECONDS_MIN: Final = 0.001
+
+
+class Contender:
+    """One attempt to acquire one of `permits` places, and the time for which the place is then held.
+
+    `token` is the version of the entry, and 0 until the place is acquired. A caller that does not see `acquire` finish
+    must abandon `entry`.
+    """
+
+    def __init__(
+        self,
+        database: KvDatabase,
+        kind: str,
+        name: str,
+        permits: int = 1,
+        value: bytes = b"",
+        lease: KvLease | None = None,
+    ) -> None:
+        self.entry = Entry(database, name_prefix(kind, name), lease)
+        self.description = f"{kind} {name!r}"
+        self.token = 0
+        self._router = database.router
+        self._permits = permits
+        self._value = ENTRY_HEADER.pack(permits) + check_entry_value(value, "a candidate's value is")
+        self._monitored = False
+
+    @property
+    def held(self) -> bool:
+        """Whether the place was acquired, is not known to be gone, and has a lease that is certainly alive."""
+        return self.token > 0 and not self.entry.ended.is_set and self.entry.lease_remaining() > 0
+
+    def guard(self, transaction: KvTransaction) -> Coro[None]:
+        """Let `transaction` commit only while the place is held. The returned coroutine raises LockLost."""
+        return guard(transaction, self.entry.key, 0 if self.entry.ended.is_set else self.token, self.description)
+
+    def acquire(self, timeout: float | None) -> Coro[bool]:
+        """Join the line and wait for a place. Returns False after `timeout`. Raises LeaseExpired or Unavailable."""
+        deadline, view = Deadline(self._router, timeout), SpanView(self.entry.database, self.entry.prefix)
+        failure: Exception | None = None
+        try:
+            # A caller that will not wait writes nothing in vain.
+            if timeout != 0 or (yield from self._has_room(view)):
+                yield from self.entry.write(lambda _: self._value, ordered=True)
+                yield from self._wait_for_turn(view, deadline)
+        except Exception as error:
+            failure = error
+        finally:
+            view.close()
+        if not self.token:
+            yield from self.entry.abandon()
+        if failure is not None:
+            raise failure
+        return self.token > 0
+
+    def _has_room(self, view: SpanView) -> Coro[bool]:
+        yield from view.load()
+        for value, _ in view.rows.values():
+            self._check_permits(value)
+        return len(view.rows) < self._permits
+
+    def _wait_for_turn(self, view: SpanView, deadline: Deadline) -> Coro[None]:
+        """Set `token` once fewer than `permits` entries are older, or return at the deadline."""
+        yield from view.load(deadline)
+        ahead = self._keys_ahead(view)
+        while len(ahead) >= self._permits:
+            if deadline.passed:
+                return
+            # Only its predecessor concerns the waiter for a lock, so a release wakes one waiter.
+            predecessor = ahead[-1] if self._permits == 1 else None
+            changed = yield from view.follow(deadline, predecessor)
+            if self.entry.lease_remaining() <= 0 or (changed and predecessor is not None and len(ahead) > 1):
+                yield from view.load(deadline)
+            ahead = self._keys_ahead(view)
+        self.token = view.rows[self.entry.key][1]
+
+    def _keys_ahead(self, view: SpanView) -> list[bytes]:
+        """Return the keys of the older entries, oldest first. Raises LeaseExpired if this one is gone."""
+        own = view.rows.get(self.entry.key)
+        if own is None:
+            raise LeaseExpired(f"the lease expired during the wait for {self.description}; try again")
+        older = sorted([(version, key, value) for key, (value, version) in view.rows.items() if version < own[1]])
+        for _, _, value in older:
+            self._check_permits(value)
+        return [key for _, key, _ in older]
+
+    def _check_permits(self, value: bytes) -> None:
+        (permits,) = ENTRY_HEADER.unpack_from(value)
+        if permits != self._permits:
+            raise BadInput(
+                f"{self.description} is in use with {permits} permits, not {self._permits}; pass the same number "
+                "everywhere"
+            )
+
+    def wait_lost(self, timeout: float | None) -> Coro[bool]:
+        """Wait until `held` is false, and return True. Returns False after `timeout`."""
+        deadline = Deadline(self._router, timeout)
+        if self.held and not self._monitored:
+            self._monitored = True
+            yield Spawn(self._monitor())
+        while self.held:
+            if deadline.passed:
+                return False
+            seconds = min(deadline.next_wait, self.entry.lease_remaining())
+            yield from Wait(self.entry.ended, max(seconds, WAIT_SECONDS_MIN))
+        return True
+
+    def _monitor(self) -> Coro[None]:
+        """End the entry as soon as its row is deleted, which another client can cause by revoking the lease."""
+        key, forever = self.entry.key, Deadline(self._router, None)
+        view = SpanView(self.entry.database, key, key + b"\x00")
+        try:
+            yield from view.load(forever)
+            while not self.entry.ended.is_set and key in view.rows:
+                yield from view.follow(forever)
+        finally:
+            view.close()
+        yield from self.entry.abandon()

@@ -6,6 +6,8 @@ Each command family is one module, which holds its click declarations and its im
     dev/             dev: runs a local cluster in one terminal
     keys.py          get, put, add, delete, scan and outcome
     leases.py        leases: lists, shows and revokes leases with a time to live
+    locks.py         lock and elect: hold a lock or a leadership while a command runs
+    services.py      services: lists the registered instances of services
     status.py        status and nodes
     ranges.py        ranges, rules, split, merge and move
     decommission.py  drain, undrain, decommission and recommission
@@ -21,7 +23,7 @@ only when one of its commands is used. This keeps `--help` and `status` fast: tr
 their start-up time.
 
 The exit status is 0 for success, 1 for a failure, 2 for wrong usage, 3 if a change was not confirmed, and 130
-after Ctrl-C.
+after Ctrl-C. `lock` and `elect` pass on the status of their command.
 """
 
 import os
@@ -45,6 +47,11 @@ COMMANDS = {
         "outcome": "Find out whether a write that timed out was applied.",
     },
     "argosy.cli.leases": {"leases": "List leases, show the keys of one, or revoke it."},
+    "argosy.cli.locks": {
+        "lock": "Run a command while holding a lock.",
+        "elect": "Campaign in an election, or show its leader.",
+    },
+    "argosy.cli.services": {"services": "List the registered instances of services."},
     "argosy.cli.status": {
         "status": "Show whether the cluster is healthy.",
         "nodes": "List the nodes.",

@@ -7,6 +7,7 @@ admin_client.py  admin requests to the placement driver
 output.py        tables, sizes and durations
 notation.py      keys and values as text or hexadecimal
 json_output.py   the `--json` serializers
+supervised.py    a child command that runs while a lock is held
 streams.py       closed or full output streams
 log.py           the log of `argosy start`
 event_log.py     the names and the rate limit of cluster events in that log

@@ -34,6 +34,12 @@ if not __debug__:
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
     from argosy.api.coordination.leases import AsyncLease, Lease, LeaseInfo
+    from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
+    from argosy.api.coordination.recipes.checks import Http, Tcp
+    from argosy.api.coordination.recipes.elections import AsyncElection, Election
+    from argosy.api.coordination.recipes.locks import AsyncLock, AsyncTerm, Lock, Term
+    from argosy.api.coordination.recipes.queues import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
+    from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
     from argosy.api.decorator import transactional
     from argosy.api.mapping.asynchronous import AsyncObjectMapping
     from argosy.api.mapping.keys import pack, unpack
@@ -62,6 +68,9 @@ if TYPE_CHECKING:
         Unavailable,
         VersionMismatch,
     )
+    from argosy.txn.recipes.election import Leader
+    from argosy.txn.recipes.queue import QueueItem
+    from argosy.txn.recipes.registry import ServiceInstance
 
     __version__: str
 
@@ -69,27 +78,46 @@ __all__ = [
     "Aborted",
     "AddressError",
     "ArgosyError",
+    "AsyncBarrier",
+    "AsyncClaimedItem",
     "AsyncDatabase",
+    "AsyncElection",
     "AsyncLease",
+    "AsyncLock",
     "AsyncObjectMapping",
+    "AsyncQueue",
+    "AsyncRegistration",
+    "AsyncTerm",
     "AsyncTransaction",
     "BadInput",
     "BadType",
+    "Barrier",
+    "ClaimedItem",
     "CorruptionError",
     "Database",
     "DecodeError",
     "DirectoryError",
     "DirectoryInUse",
     "DiskError",
+    "Election",
     "HistoryCollected",
+    "Http",
+    "Leader",
     "Lease",
     "LeaseExpired",
     "LeaseInfo",
+    "Lock",
     "LockLost",
     "NodeError",
     "NotACounter",
     "ObjectMapping",
     "OutcomeUnknown",
+    "Queue",
+    "QueueItem",
+    "Registration",
+    "ServiceInstance",
+    "Tcp",
+    "Term",
     "Transaction",
     "Unavailable",
     "VersionMismatch",
@@ -136,6 +164,15 @@ _EXPORTS = {
 # Each of these modules is imported only for its own names, so that a program without coordination never loads it.
 _COORDINATION_EXPORTS = {
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
+    "argosy.api.coordination.recipes.barriers": ("AsyncBarrier", "Barrier"),
+    "argosy.api.coordination.recipes.checks": ("Http", "Tcp"),
+    "argosy.api.coordination.recipes.elections": ("AsyncElection", "Election"),
+    "argosy.api.coordination.recipes.locks": ("AsyncLock", "AsyncTerm", "Lock", "Term"),
+    "argosy.api.coordination.recipes.queues": ("AsyncClaimedItem", "AsyncQueue", "ClaimedItem", "Queue"),
+    "argosy.api.coordination.recipes.services": ("AsyncRegistration", "Registration"),
+    "argosy.txn.recipes.election": ("Leader",),
+    "argosy.txn.recipes.queue": ("QueueItem",),
+    "argosy.txn.recipes.registry": ("ServiceInstance",),
 }
 
 if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.

@@ -16,5 +16,6 @@ X, U and M), and argues their correctness.
 - `protocol`: replies, errors, limits and validation shared by the other packages.
 - `watch`: ordered streams of the changes in a span.
 - `leases`: leases with a time to live, and the keys that are deleted with them.
+- `recipes`: locks, elections, semaphores, barriers, queues and the service registry.
 - `gc`: garbage collection of old versions and of dropped tables.
 """

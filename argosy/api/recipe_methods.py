@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from argosy.api.sync import Runner
     from argosy.txn.leases.renewal import KvLease
     from argosy.txn.recipes.lock import Contender
-    from argosy.txn.recipes.registry import Instance, KvRegistration
+    from argosy.txn.recipes.registry import KvRegistration, ServiceInstance
 
 
 class Holder(Protocol):
@@ -144,11 +144,11 @@ class RecipeMethods:
 
         return Registration(self._runner, _registration(self._core, name, address, metadata, check, ttl, lease))
 
-    def services(self, name: str | None = None, *, passing: bool = True) -> "list[Instance]":
+    def services(self, name: str | None = None, *, passing: bool = True) -> "list[ServiceInstance]":
         """Return the instances of the service `name`, or of all services. `passing=False` includes critical ones."""
         return next(self.watch_services(name, passing=passing))
 
-    def watch_services(self, name: str | None = None, *, passing: bool = True) -> "Iterator[list[Instance]]":
+    def watch_services(self, name: str | None = None, *, passing: bool = True) -> "Iterator[list[ServiceInstance]]":
         """Iterate over the result of `services`, now and after each change. The iteration never ends."""
         from argosy.api.coordination.recipes.calls import Changes
         from argosy.txn.recipes.registry import observe_instances
@@ -226,11 +226,13 @@ class AsyncRecipeMethods:
         registration = _registration(self._core, name, address, metadata, check, ttl, lease)
         return Pending(AsyncRegistration(self._runner, registration)._register())
 
-    async def services(self, name: str | None = None, *, passing: bool = True) -> "list[Instance]":
+    async def services(self, name: str | None = None, *, passing: bool = True) -> "list[ServiceInstance]":
         """Return the instances of the service `name`, or of all services. `passing=False` includes critical ones."""
         return await anext(self.watch_services(name, passing=passing))
 
-    def watch_services(self, name: str | None = None, *, passing: bool = True) -> "AsyncIterator[list[Instance]]":
+    def watch_services(
+        self, name: str | None = None, *, passing: bool = True
+    ) -> "AsyncIterator[list[ServiceInstance]]":
         """Iterate over the result of `services`, now and after each change. The iteration never ends."""
         from argosy.api.coordination.recipes.calls import AsyncChanges
         from argosy.txn.recipes.registry import observe_instances

@@ -8,7 +8,7 @@ import click
 from argosy.cli.support import output
 from argosy.cli.support.options import OPEN_DATA_HELP, json_option, target_options
 from argosy.cli.support.target import Target
-from argosy.txn.recipes.registry import Instance
+from argosy.txn.recipes.registry import ServiceInstance
 
 COLUMNS = ("service", "address", "status", "metadata", "check output")
 
@@ -31,7 +31,7 @@ def services_command(target: Target, name: str | None, passing: bool, watch: boo
                 return
 
 
-def _print_instances(instances: list[Instance], as_json: bool) -> None:
+def _print_instances(instances: list[ServiceInstance], as_json: bool) -> None:
     if as_json:
         print(json.dumps([_instance_json(each) for each in instances]), flush=True)
     elif instances:
@@ -41,11 +41,11 @@ def _print_instances(instances: list[Instance], as_json: bool) -> None:
         print("no instances", flush=True)
 
 
-def _format_metadata(instance: Instance) -> str:
+def _format_metadata(instance: ServiceInstance) -> str:
     return " ".join(f"{key}={value}" for key, value in instance.metadata.items())
 
 
-def _instance_json(instance: Instance) -> dict[str, Any]:
+def _instance_json(instance: ServiceInstance) -> dict[str, Any]:
     return {
         "service": instance.service,
         "id": instance.id,

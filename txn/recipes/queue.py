@@ -27,7 +27,7 @@ FRESH_LEASE_FRACTION: Final = 0.9  # A claim starts with at least this much of i
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
+class QueueItem:
     """An item of a queue. `deliveries` counts how often it was handed out, including this time."""
 
     id: str
@@ -62,7 +62,7 @@ class KvQueue:
         """Return the number of items, including claimed ones."""
         return self.database.count(self._value_prefix, prefix_end(self._value_prefix))
 
-    def pop(self, transaction: KvTransaction) -> Coro[Item | None]:
+    def pop(self, transaction: KvTransaction) -> Coro[QueueItem | None]:
         """Delete an unclaimed item in `transaction`, and return it. Returns None if the snapshot has none."""
         rows = transaction.in_keyspace(COORDINATION_SPACE)
         backlog, now = backlog_of(self.database, self.item_prefix), Deadline(self.database.router, 0.0)
@@ -80,12 +80,12 @@ class KvQueue:
                 return item
             tried.add(key)
 
-    def read_unclaimed(self, transaction: KvTransaction, key: bytes) -> Coro[Item | None]:
+    def read_unclaimed(self, transaction: KvTransaction, key: bytes) -> Coro[QueueItem | None]:
         """Return the item at `key` as it is to be delivered, or None if it is gone or claimed."""
         deliveries, claim, value = yield from transaction.get_many((key, key + CLAIM_SUFFIX, self._value_key(key)))
         if deliveries is None or value is None or claim is not None:
             return None
-        return Item(key[len(self.item_prefix) :].decode(), value, int(deliveries) + 1)
+        return QueueItem(key[len(self.item_prefix) :].decode(), value, int(deliveries) + 1)
 
     def delete(self, transaction: KvTransaction, key: bytes) -> None:
         """Delete the item at `key` when `transaction` commits."""
@@ -111,7 +111,7 @@ class Claim:
         self._attempt: KvTransaction | None = None
         self._abandoned = False
 
-    def take(self, timeout: float | None) -> Coro[Item]:
+    def take(self, timeout: float | None) -> Coro[QueueItem]:
         """Wait for an item, claim it and return it. Raises TimeoutError or Unavailable."""
         deadline = Deadline(self._database.router, timeout)
         unavailable_at: dict[bytes, int] = {}  # An item is worth another try once the copy is at least this new.
@@ -133,7 +133,7 @@ class Claim:
             unavailable_at[key] = attempt.start_ts
             spread = spread or attempt.priority != attempt.start_ts
 
-    def _try_claim(self, backlog: Backlog, key: bytes) -> Coro[Item | None]:
+    def _try_claim(self, backlog: Backlog, key: bytes) -> Coro[QueueItem | None]:
         backlog.busy.add(key)
         try:
             if self._lease is None or self._lease.remaining() < FRESH_LEASE_FRACTION * self._visibility:
@@ -147,7 +147,7 @@ class Claim:
         finally:
             backlog.busy.discard(key)
 
-    def _claim(self, transaction: KvTransaction, key: bytes, lease_id: int) -> Coro[Item | None]:
+    def _claim(self, transaction: KvTransaction, key: bytes, lease_id: int) -> Coro[QueueItem | None]:
         self._attempt = transaction
         item = yield from self._queue.read_unclaimed(transaction, key)
         if item is not None:

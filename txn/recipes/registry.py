@@ -28,7 +28,7 @@ PROBE_POLL_SECONDS_MAX: Final = 0.1
 
 
 @dataclass(frozen=True, slots=True)
-class Instance:
+class ServiceInstance:
     """One instance of a service. `status` is "passing" or "critical", and `output` says why a check failed."""
 
     service: str
@@ -173,19 +173,19 @@ def _check_fields(address: object, metadata: object) -> dict[str, object]:
     return fields
 
 
-def observe_instances(database: KvDatabase, name: str | None, passing: bool) -> Observer[list[Instance]]:
+def observe_instances(database: KvDatabase, name: str | None, passing: bool) -> Observer[list[ServiceInstance]]:
     """Return the series of the instances of one service, or of all. With `passing`, critical ones are left out."""
     prefix = kind_prefix(SERVICE) if name is None else name_prefix(SERVICE, name)
     return Observer(database, prefix, lambda view: _instances(view, passing))
 
 
-def _instances(view: SpanView, passing: bool) -> list[Instance]:
+def _instances(view: SpanView, passing: bool) -> list[ServiceInstance]:
     instances = []
     for key, (value, _) in view.rows.items():
         service, instance_id = key[len(kind_prefix(SERVICE)) :].decode().split(NAME_END.decode())
         row = json.loads(value)
         if row["status"] == PASSING or not passing:
             instances.append(
-                Instance(service, instance_id, row["address"], row["status"], row["output"], row["metadata"])
+                ServiceInstance(service, instance_id, row["address"], row["status"], row["output"], row["metadata"])
             )
     return sorted(instances, key=lambda each: (each.service, each.address, each.id))

@@ -11,7 +11,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType
 from argosy.txn.recipes.names import check_timeout
-from argosy.txn.recipes.queue import Claim, Item, KvQueue
+from argosy.txn.recipes.queue import Claim, KvQueue, QueueItem
 
 VISIBILITY_SECONDS = 30.0
 
@@ -27,7 +27,7 @@ def _optional_attempt(tx: object) -> KvTransaction | None:
 
 
 class _ClaimedBase:
-    def __init__(self, claim: Claim, item: Item) -> None:
+    def __init__(self, claim: Claim, item: QueueItem) -> None:
         self.id, self.value, self.deliveries = item.id, item.value, item.deliveries
         self._claim = claim
         self._handled = False  # whether the caller has acknowledged or released the item
@@ -45,12 +45,12 @@ class _ClaimedBase:
 
 
 class ClaimedItem(_ClaimedBase):
-    """An item that is hidden from other consumers for a time. It has the `id`, `value` and `deliveries` of an `Item`.
+    """An item that is hidden from other consumers for a time. It has the attributes of a `QueueItem`.
 
     A `with` block acknowledges it at the end, or releases it if the block raises.
     """
 
-    def __init__(self, runner: Runner, claim: Claim, item: Item) -> None:
+    def __init__(self, runner: Runner, claim: Claim, item: QueueItem) -> None:
         super().__init__(claim, item)
         self._runner = runner
 
@@ -78,12 +78,12 @@ class ClaimedItem(_ClaimedBase):
 
 
 class AsyncClaimedItem(_ClaimedBase):
-    """An item that is hidden from other consumers for a time. It has the `id`, `value` and `deliveries` of an `Item`.
+    """An item that is hidden from other consumers for a time. It has the attributes of a `QueueItem`.
 
     An `async with` block acknowledges it at the end, or releases it if the block raises.
     """
 
-    def __init__(self, runner: AsyncRunner, claim: Claim, item: Item) -> None:
+    def __init__(self, runner: AsyncRunner, claim: Claim, item: QueueItem) -> None:
         super().__init__(claim, item)
         self._runner = runner
 
@@ -131,7 +131,7 @@ class Queue:
         item = run_or_undo(self._runner, claim.take(check_timeout(timeout)), claim.abandon)
         return ClaimedItem(self._runner, claim, item)
 
-    def pop(self, tx: Transaction) -> Item | None:
+    def pop(self, tx: Transaction) -> QueueItem | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
         return self._runner.run(self._queue.pop(_attempt_of(tx)))
 
@@ -165,7 +165,7 @@ class AsyncQueue:
         item = await await_or_undo(self._runner, claim.take(seconds), claim.abandon)
         return AsyncClaimedItem(self._runner, claim, item)
 
-    async def pop(self, tx: AsyncTransaction) -> Item | None:
+    async def pop(self, tx: AsyncTransaction) -> QueueItem | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
         return await self._runner.run(self._queue.pop(_attempt_of(tx)))
 

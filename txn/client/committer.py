@@ -88,8 +88,8 @@ class TxnIdGenerator:
 class CommitSet:
     """The read set and write set of a transaction.
 
-    `reads` and `writes` are sorted by key, and `writes` is not empty. `scanned_rows` is the number of rows found in
-    `spans`. With `find_conflict`, an abort by the coordinator costs one more request, which fetches `Aborted.key`.
+    `reads` and `writes` are sorted by key. `scanned_rows` is the number of rows found in `spans`. With
+    `find_conflict`, an abort by the coordinator costs one more request, which fetches `Aborted.key`.
     `min_commit_ts` is 0 except in a fresh commit (rule C7), which is also the only one that may have no writes.
     """
 
@@ -110,6 +110,13 @@ class CommitSet:
         if spans:
             size += sum([len(start) + len(end) for start, end in spans])
         return size + sum([len(key) + len(value or b"") for key, value in writes])
+
+    def request(self, txn_id: bytes, timeout: float, chunks: Sequence["ChunkData"]) -> CommitRequest:
+        """Return the request for a coordinator, which carries the last of the chunks."""
+        reads, spans, writes = chunks[-1]
+        return CommitRequest(
+            txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1, reads, spans, writes, self.min_commit_ts
+        )
 
 
 class TxnCommitter:
@@ -283,21 +290,10 @@ class TxnCommitter:
                 remaining = deadline - router.now()
                 if remaining <= 0:
                     break
-                reads, spans, writes = chunks[-1]
                 timeout = min(
                     max(remaining - STATUS_CHECK_SECONDS, remaining / 2), OPERATION_TIMEOUT_SECONDS + extra_seconds
                 )
-                request = CommitRequest(
-                    txn_id,
-                    commit_set.start_ts,
-                    commit_set.priority,
-                    timeout,
-                    len(chunks) - 1,
-                    reads,
-                    spans,
-                    writes,
-                    commit_set.min_commit_ts,
-                )
+                request = commit_set.request(txn_id, timeout, chunks)
                 started_at = router.now()
                 reply, liveness_timeout = yield from self._send_commit(
                     node, request, descriptor, (remaining + timeout) / 2

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from argosy.api.coordination.recipes.locks import AsyncLock, AsyncTerm, Lock, Term
     from argosy.api.coordination.recipes.queues import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
     from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
+    from argosy.api.coordination.watch import AsyncWatch, Watch
     from argosy.api.decorator import transactional
     from argosy.api.mapping.asynchronous import AsyncObjectMapping
     from argosy.api.mapping.keys import pack, unpack
@@ -71,6 +72,7 @@ if TYPE_CHECKING:
     from argosy.txn.recipes.election import Leader
     from argosy.txn.recipes.queue import QueueItem
     from argosy.txn.recipes.registry import ServiceInstance
+    from argosy.txn.watch.buffer import Batch, Change
 
     __version__: str
 
@@ -89,9 +91,12 @@ __all__ = [
     "AsyncRegistration",
     "AsyncTerm",
     "AsyncTransaction",
+    "AsyncWatch",
     "BadInput",
     "BadType",
     "Barrier",
+    "Batch",
+    "Change",
     "ClaimedItem",
     "CorruptionError",
     "Database",
@@ -121,6 +126,7 @@ __all__ = [
     "Transaction",
     "Unavailable",
     "VersionMismatch",
+    "Watch",
     "connect",
     "open",
     "pack",
@@ -164,6 +170,8 @@ _EXPORTS = {
 # Each of these modules is imported only for its own names, so that a program without coordination never loads it.
 _COORDINATION_EXPORTS = {
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
+    "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
+    "argosy.txn.watch.buffer": ("Batch", "Change"),
     "argosy.api.coordination.recipes.barriers": ("AsyncBarrier", "Barrier"),
     "argosy.api.coordination.recipes.checks": ("Http", "Tcp"),
     "argosy.api.coordination.recipes.elections": ("AsyncElection", "Election"),

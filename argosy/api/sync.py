@@ -25,6 +25,7 @@ from argosy.txn.protocol.errors import Aborted
 
 if TYPE_CHECKING:
     from argosy.api.coordination.leases import Lease, LeaseBase, LeaseInfo
+    from argosy.api.coordination.watch import Watch
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -290,6 +291,27 @@ class Database(KeyValueBase, RecipeMethods):
             if progress is not None:
                 progress(batches.deleted)
         return batches.deleted
+
+    def watch(
+        self,
+        key: BytesOrStr | None = None,
+        *,
+        prefix: BytesOrStr | None = None,
+        start: BytesOrStr | None = None,
+        end: BytesOrStr | None = None,
+        after: int | None = None,
+        previous: bool = False,
+        progress: bool = False,
+    ) -> "Watch":
+        """Watch `key`, or the span given by `prefix`, `start` and `end`: `with db.watch(key) as watch:`.
+
+        The watch yields one `Batch` of changes for each commit timestamp above `after`, in order and exactly once.
+        `after` is the timestamp of a snapshot or of an earlier batch, and defaults to now. With `previous`, each change
+        carries the value that it replaced. With `progress`, an idle watch yields an empty batch about once a minute.
+        """
+        from argosy.api.coordination.watch import Watch, new_watch
+
+        return Watch(new_watch(self._core, key, start, end, prefix, after, previous, progress), self._runner)
 
     def lease(self, ttl: float, *, keep_alive: bool = True) -> "Lease":
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.

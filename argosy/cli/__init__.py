@@ -4,7 +4,7 @@ Each command family is one module, which holds its click declarations and its im
 
     start.py         start: runs a node
     dev/             dev: runs a local cluster in one terminal
-    keys.py          get, put, add, delete, scan and outcome
+    keys.py          get, put, add, delete, scan, watch and outcome
     leases.py        leases: lists, shows and revokes leases with a time to live
     locks.py         lock and elect: hold a lock or a leadership while a command runs
     services.py      services: lists the registered instances of services
@@ -44,6 +44,7 @@ COMMANDS = {
         "add": "Add to a counter.",
         "delete": "Delete a key, or all keys with a prefix.",
         "scan": "List keys and values in key order.",
+        "watch": "Print the changes of a key or span as they happen.",
         "outcome": "Find out whether a write that timed out was applied.",
     },
     "argosy.cli.leases": {"leases": "List leases, show the keys of one, or revoke it."},

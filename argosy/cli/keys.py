@@ -1,4 +1,4 @@
-"""The commands `argosy get`, `put`, `add`, `delete`, `scan` and `outcome`.
+"""The commands `argosy get`, `put`, `add`, `delete`, `scan`, `watch` and `outcome`.
 
 Arguments are validated before the database is opened, so that a mistake creates no data directory.
 `argosy/cli/support/notation.py` defines how keys and values are written.
@@ -7,7 +7,7 @@ Arguments are validated before the database is opened, so that a mistake creates
 import sys
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -28,8 +28,11 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TTL_SECONDS_MIN, WRITE_SET_KEY_BYTES_MAX
-from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.errors import BadInput, HistoryCollected
 from argosy.txn.protocol.ticket import unpack_ticket
+
+if TYPE_CHECKING:
+    from argosy.txn.watch.buffer import Change
 
 DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. The longest keys fit.
 QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
@@ -271,6 +274,46 @@ def outcome_command(target: Target, ticket: str, as_json: bool) -> None:
         _print_lines([f"applied with version {version}" if version else "not applied"])
 
 
+@click.command("watch", cls=KeyCommand)
+@click.argument("key")
+@click.argument("end", required=False)
+@click.option("--prefix", is_flag=True, help="Watch all keys that start with KEY.")
+@click.option(
+    "--after",
+    type=click.IntRange(min=0),
+    metavar="TIMESTAMP",
+    help="Start with the changes after this timestamp instead of now.",
+)
+@click.option("--previous", is_flag=True, help="Also print the value that each change replaced.")
+@format_options
+@target_options(OPEN_DATA_HELP)
+def watch_command(
+    target: Target, key: str, end: str | None, prefix: bool, text: bool, as_json: bool, **options: Any
+) -> None:
+    """Print each change of KEY, or of the keys from KEY up to but not including END, until Ctrl-C.
+
+    Each line has the commit timestamp, PUT or DELETE, the key and the value, separated by tabs, or a JSON object with
+    --json. A missing value is shown as -. Changes come in commit order, and --after resumes from a timestamp.
+    """
+    first = _parse_key(key, "KEY", text)
+    span: dict[str, Any] = {"prefix" if prefix else "key": first}
+    if end is not None:
+        span = {"start": first, "end": _parse_key(end, "END", text)}
+        if prefix or span["end"] <= first:
+            raise InvalidArgument("give either --prefix or END, not both" if prefix else "END must come after KEY")
+    with target.open_database() as db, db.watch(**span, **options) as watch:
+        if sys.stderr.isatty():
+            click.echo(f"watching after timestamp {watch.timestamp}; stop with Ctrl-C", err=True)
+        try:
+            for timestamp, changes in watch:
+                _print_lines([_format_change(timestamp, each, options["previous"], as_json) for each in changes])
+        except HistoryCollected as error:
+            raise click.ClickException(
+                f"the changes after timestamp {watch.timestamp} are older than the retention period; read the keys "
+                "with `argosy scan`, and watch again without --after"
+            ) from error
+
+
 # -- Arguments and output ----------------------------------------------------------------------------------------------
 
 
@@ -313,6 +356,17 @@ def _list_rows(
 
     with target.open_database() as db:
         _print_lines(map(format_row, db.scan(start, end, prefix=prefix, **scan)))
+
+
+def _format_change(timestamp: int, change: "Change", previous: bool, as_json: bool) -> str:
+    kind = "DELETE" if change.value is None else "PUT"
+    values = {"value": change.value, "previous": change.previous} if previous else {"value": change.value}
+    if as_json:
+        transaction = change.transaction.hex()
+        return notation.format_json(timestamp=timestamp, type=kind, key=change.key, **values, transaction=transaction)
+    format_value = notation.format_for_terminal if sys.stdout.isatty() else notation.format_value
+    shown = [notation.NO_VALUE if each is None else format_value(each) for each in values.values()]
+    return "\t".join((str(timestamp), kind, notation.format_key(change.key), *shown))
 
 
 def _print_lines(lines: Iterable[str]) -> None:

@@ -1,5 +1,6 @@
 """The public objects for coordination between processes. Each module is imported when its feature is first used.
 
+- `watch`: `Watch` and `AsyncWatch`.
 - `leases`: `Lease` and `AsyncLease`, and the writes of keys with a lease or a TTL.
 - `recipes/`: locks, elections, semaphores, barriers, queues and the service registry.
 """

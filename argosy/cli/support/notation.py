@@ -10,6 +10,7 @@ from argosy.node.base.terminal import escape_control_chars
 
 HEX_PREFIX = "0x"
 STDIN_VALUE = "-"  # The VALUE argument that stands for standard input.
+NO_VALUE = STDIN_VALUE  # The output for a missing value. `format_value` never returns it.
 
 
 def parse(text: str) -> bytes:
@@ -32,7 +33,7 @@ def format_value(value: bytes) -> str:
     return text if text.isprintable() and text != STDIN_VALUE else _hex(value)
 
 
-def format_json(**fields: bytes | int) -> str:
+def format_json(**fields: bytes | str | float | None) -> str:
     """Format a JSON object on one line. Unprintable characters appear only as JSON escapes."""
     plain = {name: _text_or_hex(each) if isinstance(each, bytes) else each for name, each in fields.items()}
     line = json.dumps(plain, ensure_ascii=False)

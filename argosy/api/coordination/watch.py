@@ -1,0 +1,211 @@
+"""`Watch` and `AsyncWatch`, the streams of changes that `db.watch` returns."""
+
+from contextlib import suppress
+from numbers import Real
+from types import TracebackType
+from typing import TYPE_CHECKING, Self
+
+from argosy.api.arguments import BytesOrStr, as_bytes, as_span
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.errors import NodeError
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.errors import BadInput, BadType
+from argosy.txn.watch.buffer import Batch
+from argosy.txn.watch.client import KvWatch
+
+if TYPE_CHECKING:
+    from argosy.api.asynchronous import AsyncRunner
+    from argosy.api.sync import Runner
+
+
+def new_watch(
+    core: KvDatabase,
+    key: BytesOrStr | None,
+    start: BytesOrStr | None,
+    end: BytesOrStr | None,
+    prefix: BytesOrStr | None,
+    after: int | None,
+    previous: bool,
+    progress: bool,
+) -> KvWatch:
+    """Check the arguments of `db.watch`, and return a watch that is not open yet. Raises BadInput."""
+    if (key is None) == (start is None and end is None and prefix is None):
+        raise BadInput('a watch takes either a key, or a span given by prefix, start or end; prefix="" is every key')
+    if after is not None and type(after) is not int:
+        raise BadType(f"`after` must be an integer timestamp, not {type(after).__name__}")
+    if key is None:
+        first, last = as_span(b"" if start is None else start, end, prefix)
+    else:
+        first = as_bytes(key)
+        core.keyspace.range_key(first)
+        last = first + b"\x00"
+    return KvWatch(core, first, last, after, bool(previous), bool(progress))
+
+
+def _as_timeout(timeout: object) -> float | None:
+    if timeout is None:
+        return None
+    if not isinstance(timeout, Real) or not float(timeout) >= 0:
+        raise BadInput(f"timeout must be a number of seconds that is not negative, or None, not {timeout!r}")
+    return float(timeout)
+
+
+class _WatchBase:
+    """The part of a watch that does not wait.
+
+    Coroutines only move batches into the core's queue. They leave it here, so an interrupted wait loses nothing.
+    """
+
+    def __init__(self, core: KvWatch) -> None:
+        self._core = core
+        self._last_batch_ts = 0
+
+    def __del__(self) -> None:
+        self._core.abandoned = True
+
+    @property
+    def timestamp(self) -> int:
+        """The timestamp of the last batch returned, or at first the watch's start. Pass it as `after` to resume."""
+        return self._last_batch_ts or self._core.after or 0
+
+    @property
+    def closed(self) -> bool:
+        """Whether the watch has been closed."""
+        return self._core.abandoned
+
+    def _pop(self) -> Batch | None:
+        try:
+            batch = self._core.batches.popleft()
+        except IndexError:
+            return None
+        self._last_batch_ts = batch.timestamp
+        return batch
+
+    def _sync(self) -> Coro[int]:
+        if self.closed:
+            raise BadInput("the watch is closed; start another with `after=watch.timestamp`")
+        return self._core.sync()
+
+    def _close(self) -> Coro[None]:
+        self._core.close()
+        yield Sleep(0.0)  # The driver then runs a step, in which the woken consumers resume.
+
+
+class Watch(_WatchBase):
+    """An iterator over the batches of changes in a span, and a context manager that closes it.
+
+    Iteration waits for the next batch through any outage, and ends when the watch is closed. It raises
+    `HistoryCollected` if the watch has fallen behind by more than the retention period.
+    """
+
+    def __init__(self, core: KvWatch, runner: "Runner") -> None:
+        super().__init__(core)
+        self._runner = runner
+        runner.run(core.open())
+
+    def next_batch(self, timeout: float | None = None) -> Batch | None:
+        """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed."""
+        seconds = _as_timeout(timeout)
+        while not self.closed:
+            if not self._core.batches:
+                self._runner.run(self._core.fetch(seconds))
+            batch = self._pop()
+            if batch is not None or seconds is not None:
+                return batch
+        return None
+
+    def sync(self) -> int:
+        """Return a timestamp above every write acknowledged so far, and make sure that a batch at or above it follows.
+
+        That batch is empty if nothing has changed. After it, the caller has seen all those writes.
+        """
+        return self._runner.run(self._sync())
+
+    def close(self) -> None:
+        """End the watch, and the iteration in any other thread. Closing it again does nothing."""
+        self._core.abandoned = True
+        if not self._core.closed:
+            with suppress(NodeError):  # The database was closed first.
+                self._runner.run(self._close())
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Batch:
+        batch = self.next_batch()
+        if batch is None:
+            raise StopIteration
+        return batch
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
+
+class AsyncWatch(_WatchBase):
+    """The async form of `Watch`. It starts when its `async with` block is entered, or else at its first use."""
+
+    def __init__(self, core: KvWatch, runner: "AsyncRunner") -> None:
+        super().__init__(core)
+        self._runner = runner
+        self._is_open = False
+
+    async def _open(self) -> None:
+        if not self._is_open:
+            await self._runner.run(self._core.open())
+            self._is_open = True
+
+    async def next_batch(self, timeout: float | None = None) -> Batch | None:  # noqa: ASYNC109 - as in `Watch`
+        """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed.
+
+        Cancelling the call loses no batch.
+        """
+        seconds = _as_timeout(timeout)
+        while not self.closed:
+            if not self._core.batches:
+                await self._open()
+                await self._runner.run(self._core.fetch(seconds))
+            batch = self._pop()
+            if batch is not None or seconds is not None:
+                return batch
+        return None
+
+    async def sync(self) -> int:
+        """Return a timestamp above every write acknowledged so far, and make sure that a batch at or above it follows.
+
+        That batch is empty if nothing has changed. After it, the caller has seen all those writes.
+        """
+        await self._open()
+        return await self._runner.run(self._sync())
+
+    async def close(self) -> None:
+        """End the watch, and the iteration in any other task. The watch ends even if this call is cancelled."""
+        self._core.abandoned = True
+        if not self._core.closed:
+            try:
+                with suppress(NodeError):  # The database was closed first.
+                    await self._runner.run(self._close())
+            finally:
+                self._core.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Batch:
+        batch = await self.next_batch()
+        if batch is None:
+            raise StopAsyncIteration
+        return batch
+
+    async def __aenter__(self) -> Self:
+        await self._open()
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        await self.close()

@@ -9,7 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.executor import operators, scan
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.key_encoding import NEXT_ID_KEY, VERSION_KEY
-from argosy.txn.client import database, transaction
+from argosy.txn.client import database, txn_state
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -311,7 +311,7 @@ def test_explain_shows_access_paths(run):
 def record_reads(monkeypatch):
     """Return a list that records the number of keys in each read request."""
     counts = []
-    for target in ((database, "ReadRequest"), (transaction, "ReadRequest")):
+    for target in ((database, "ReadRequest"), (txn_state, "ReadRequest")):
         monkeypatch.setattr(*target, lambda keys, read_ts: counts.append(len(keys)) or ReadRequest(keys, read_ts))
     return counts
 

@@ -9,6 +9,8 @@ has their base class, and `WORKLOADS` maps their names to them:
     cycle       cycle.py            dependent reads reorder a ring of pointers; every snapshot shows one ring
     followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
     lists       list_append.py      reads, scans and appends over several lists; strictly serializable
+    locks       recipes/locks.py    locks, semaphores and barriers; holders are exclusive, and paused ones are fenced
+    queues      recipes/queues.py   a work queue and unique ids; every item is consumed exactly once
     registers   registers.py        every kind of operation on single keys; linearizable
     sets        sets.py             inserts into spans that are being scanned; no element is lost
     sql         sql.py              transfers between SQL rows, while indexes are built and dropped
@@ -27,6 +29,8 @@ from argosy.testing.workloads.counters import CounterWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
 from argosy.testing.workloads.follower_reads import FollowerReadWorkload
 from argosy.testing.workloads.list_append import ListAppendWorkload
+from argosy.testing.workloads.recipes.locks import LockWorkload
+from argosy.testing.workloads.recipes.queues import QueueWorkload
 from argosy.testing.workloads.registers import RegisterWorkload
 from argosy.testing.workloads.sets import SetWorkload
 from argosy.testing.workloads.ttl_leases import TtlLeaseWorkload
@@ -61,4 +65,6 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "versions": VersionWorkload,
     "ttl": TtlLeaseWorkload,
     "watches": WatchWorkload,
+    "locks": LockWorkload,
+    "queues": QueueWorkload,
 }

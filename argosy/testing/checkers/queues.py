@@ -1,0 +1,71 @@
+"""The checkers of work queues and of unique ids (rules D5 and D6 of `docs/internals/recipes.md`)."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass
+from itertools import pairwise
+
+from argosy.testing.checkers.history import Outcome, Violation
+
+
+@dataclass(slots=True)
+class Delivery:
+    """One successful `take`. No other consumer may get the item before `hidden_until`."""
+
+    number: int
+    taken_at: float
+    hidden_until: float
+    acknowledged: bool = False
+
+
+class QueueChecker:
+    """Checks that every item is consumed exactly once, and that claims exclude each other. Values must be unique."""
+
+    def __init__(self) -> None:
+        self._puts: dict[bytes, Outcome] = {}
+        self._deliveries: defaultdict[bytes, list[Delivery]] = defaultdict(list)
+        self._consumed: Counter[bytes] = Counter()
+        self._maybe_consumed: set[bytes] = set()
+
+    def record_put(self, value: bytes, outcome: Outcome) -> None:
+        """Add a put."""
+        self._puts[value] = outcome
+
+    def record_delivery(self, value: bytes, delivery: Delivery) -> None:
+        """Add a delivery, which the workload may still update."""
+        self._deliveries[value].append(delivery)
+
+    def record_consumption(self, value: bytes, outcome: Outcome = Outcome.OK) -> None:
+        """Add an acknowledgement or a pop."""
+        if outcome is Outcome.OK:
+            self._consumed[value] += 1
+        elif outcome is Outcome.UNKNOWN:
+            self._maybe_consumed.add(value)
+
+    def check(self) -> None:
+        """Raise `Violation`. The queue must have been drained."""
+        for value in (*self._consumed, *self._deliveries):
+            if self._puts.get(value, Outcome.FAILED) is Outcome.FAILED:
+                raise Violation(f"queue item {value!r} was delivered, but its put had failed")
+        for value, outcome in self._puts.items():
+            if self._consumed[value] > 1:
+                raise Violation(f"queue item {value!r} was consumed {self._consumed[value]} times")
+            if outcome is Outcome.OK and not self._consumed[value] and value not in self._maybe_consumed:
+                raise Violation(f"queue item {value!r} was lost")
+        for value, deliveries in self._deliveries.items():
+            for first, second in pairwise(sorted(deliveries, key=lambda each: each.number)):
+                if first.number == second.number or second.taken_at < first.hidden_until:
+                    raise Violation(f"queue item {value!r} was taken while it was claimed: {first}, {second}")
+                if first.acknowledged:
+                    raise Violation(f"queue item {value!r} was acknowledged under an old claim: {first}, {second}")
+
+
+def check_ids(calls: Iterable[tuple[int, float, float]]) -> None:
+    """Raise `Violation` unless the ids are unique and follow real time. Each call is (id, begin, end)."""
+    latest_begin, previous = float("-inf"), None
+    for number, begin, end in sorted(calls):
+        if number == previous:
+            raise Violation(f"id {number} was returned twice")
+        if end < latest_begin:
+            raise Violation(f"id {number} was returned at {end:.4f}, before the call for a lower id began")
+        latest_begin, previous = max(latest_begin, begin), number

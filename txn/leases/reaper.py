@@ -146,6 +146,7 @@ class Reaper:
                 yield from clean_up(self._database, lease_id)
             except OPERATION_ERRORS:
                 pass
-            if table.entries.get(lease_id) is entry:  # The next triage drops the entry, or tries again.
+            # The next triage drops the entry, or tries again.
+            if table.is_current and table.entries.get(lease_id) is entry:
                 table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)
         self._cleaner_count -= 1

@@ -18,6 +18,8 @@ from tests.simulator.runs import RunConfig
 SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
 SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 26) | {
     "crowd": 15,
+    "locks": 2,
+    "queues": 1,
     "sql": 1,
     "sql-keys": 1,
     "sql-schema": 1,

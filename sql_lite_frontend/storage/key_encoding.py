@@ -23,10 +23,13 @@ contains none.
 
 import struct
 from collections.abc import Callable, Iterable
-from datetime import date, datetime
+from datetime import date, datetime, time
 from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
+from argosy.sql.base.interval import Interval, total_micros
+from argosy.sql.base.temporal import time_to_micros
 from argosy.sql.base.values import date_to_days, timestamp_to_micros
 
 NULL = b"\x01"
@@ -88,6 +91,9 @@ ENCODERS: dict[type, Callable[[Any], bytes]] = {
     bytes: lambda value: BLOB + encode_bytes(value),
     date: lambda value: encode_integer(date_to_days(value)),
     datetime: lambda value: encode_integer(timestamp_to_micros(value)),
+    time: lambda value: encode_integer(time_to_micros(value)),
+    Interval: lambda value: encode_integer(total_micros(value)),
+    UUID: lambda value: BLOB + encode_bytes(value.bytes),
 }
 
 

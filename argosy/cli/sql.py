@@ -116,6 +116,7 @@ def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) ->
 
 def _make_shell(database: Database, mode: str | None) -> "Shell":
     try:
+        from argosy.runtime.sql_workspace import system_workspace
         from argosy.sql.session.session import SqlEngine
         from argosy.sql.shell.console.pager import Screen
         from argosy.sql.shell.shell import Shell
@@ -124,4 +125,6 @@ def _make_shell(database: Database, mode: str | None) -> "Shell":
     if isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
         # Write piped rows as unescaped UTF-8, regardless of the locale.
         sys.stdout.reconfigure(encoding="utf-8", errors="strict")
-    return Shell(SqlEngine(database.router, now=Clock().now), database.runner, Screen(), mode or "")
+    engine = SqlEngine(database.router, now=Clock().now)
+    engine.workspace = system_workspace()
+    return Shell(engine, database.runner, Screen(), mode or "")

@@ -111,6 +111,7 @@ from argosy.node.base.clock import Clock
 from argosy.node.base.errors import ArgosyError
 from argosy.ranges.routing.router import Router
 from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
+from argosy.runtime.sql_workspace import system_workspace
 from argosy.sql.session.session import SqlEngine
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
@@ -198,6 +199,7 @@ def connect(
 def _new_engine(nearest: bool, timeout: float, router: Router) -> SqlEngine:
     engine = SqlEngine(router, nearest, Clock().now)
     engine.database.timeout = timeout
+    engine.workspace = system_workspace()
     return engine
 
 

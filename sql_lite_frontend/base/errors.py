@@ -11,8 +11,12 @@ SQLSTATE_NAMES = {
     "0A000": "feature not supported",
     "21000": "cardinality violation",
     "22003": "value out of range",
+    "22004": "null value not allowed",
     "2200H": "sequence exhausted",
     "22012": "division by zero",
+    "22013": "invalid frame offset",
+    "22014": "invalid argument for ntile",
+    "22016": "invalid argument for nth_value",
     "2201F": "invalid argument for power",
     "22023": "invalid parameter value",
     "22P02": "invalid text representation",
@@ -45,7 +49,11 @@ SQLSTATE_NAMES = {
     "42P10": "invalid conflict target",
     "42P16": "invalid table definition",
     "42P17": "invalid object definition",
+    "42P19": "invalid recursion",
+    "42P20": "windowing error",
+    "53100": "disk full",
     "53200": "out of memory",
+    "53400": "configured limit exceeded",
     "54000": "limit exceeded",
     "54001": "statement too complex",
     "55000": "object not ready",
@@ -56,7 +64,6 @@ SUGGESTION_CUTOFF = 0.8  # Minimum similarity for a "did you mean" suggestion.
 
 # Maps feature names derived from sqlglot's node names to the syntax that the user wrote.
 FEATURE_NAMES = {
-    "ANONYMOUS instead of a table's name": "a function in FROM",
     "BITWISEAND": "&",
     "BITWISELEFTSHIFT": "<<",
     "BITWISENOT": "~",
@@ -71,10 +78,7 @@ FEATURE_NAMES = {
     "PROPERTIES in CREATE TABLE": "a table option such as TEMP or STRICT",
     "REFERENCE": "REFERENCES",
     "REGEXPLIKE": "REGEXP",
-    "TUPLE": "a row value such as (a, b)",
     "VAR": "DEFAULT as a value",
-    "WINDOW": "OVER",
-    "WINDOWS in SELECT": "WINDOW",
 }
 
 # Maps an unsupported feature to a hint that names an alternative.
@@ -96,8 +100,6 @@ UNSUPPORTED_HINTS = {
     "USING in DELETE": "use WHERE EXISTS (SELECT …)",
     "EXPRESSION in CREATE TABLE": "use CREATE TABLE followed by INSERT INTO … SELECT …",
     "JOINS in a table": "in UPDATE or DELETE, use WHERE EXISTS (SELECT …); in a query, put each ON after its own JOIN",
-    "NATURAL in JOIN": "use JOIN … USING (column, …)",
-    "FETCH": "use LIMIT",
     **{f"{part}()": f"use EXTRACT({part} FROM x)" for part in ("YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR")},
     **dict.fromkeys(("TO_CHAR()", "DATE_FORMAT()"), "use STRFTIME('%Y-%m', x)"),
     **dict.fromkeys(
@@ -110,15 +112,11 @@ UNSUPPORTED_HINTS = {
     "NOTNULL()": "use x IS NOT NULL",
     "NVL()": "use COALESCE(x, y)",
     "LEN()": "use LENGTH(x)",
-    "WINDOW": "use a subquery: SUM(x) OVER (ORDER BY k) becomes (SELECT SUM(u.x) FROM t AS u WHERE u.k <= t.k)",
     "LOCKS in SELECT": "transactions are serializable and need no row locks; omit FOR UPDATE and retry on 40001",
     "DB in a table": "write the table name without a schema",
-    "TUPLE": "compare the columns separately, as in a = 1 AND b = 2",
     "VAR": "omit the column and list the others, as in INSERT INTO t (a, b) …",
     "PARAMETER": "write parameters as ? or :name",
     "CONCAT": "use || to concatenate strings",
-    "ANY": "use IN (SELECT …), or compare with (SELECT MAX(x) …)",
-    "ALL": "use NOT IN (SELECT …), or compare with (SELECT MAX(x) …)",
     "COLLATE": "use LOWER(x) or ILIKE to ignore case",
     "DUPLICATE in ON CONFLICT": "use ON CONFLICT (key) DO UPDATE SET …",
     **{
@@ -135,7 +133,6 @@ UNSUPPORTED_HINTS = {
     "INTERVAL": "an interval can only follow + or -, as in DATE '2024-02-29' + INTERVAL '1 year'",
 }
 UNSUPPORTED_HINTS["NOW()"] = UNSUPPORTED_HINTS["CURRENT_TIMESTAMP"]
-UNSUPPORTED_HINTS["WINDOWS in SELECT"] = UNSUPPORTED_HINTS["WINDOW"]
 UNKNOWN_TABLE_HINT = "list the tables with SHOW TABLES; a name with upper-case letters needs double quotes"
 
 

@@ -1,10 +1,13 @@
 """Plan execution: operators that pull batches of rows from their inputs.
 
 builder.py       prepares a statement and compiles its plan into an `Executable`
-operators.py     the `Operator` protocol; filter, projection, DISTINCT, set operations, sort and limit
+operators.py     the `Operator` protocol; filter, projection, UNION ALL and limit
 scan.py          table scans, index scans, point reads and VALUES
 join.py          hash, lookup and adaptive joins
 aggregation.py   GROUP BY
+query/           sorts, DISTINCT, set operations, FULL JOIN, recursion and series
+window/          window functions
+spill/           temporary files for rows that do not fit in memory
 subquery.py      correlated and uncorrelated subqueries
 materialize.py   cached scans inside correlated subqueries
 write.py         INSERT, UPDATE and DELETE

@@ -1,65 +1,102 @@
-"""Hash aggregation for GROUP BY. The aggregate functions are in sql_lite_frontend/functions/aggregate.py."""
+"""Hash aggregation for GROUP BY. The aggregate functions are in sql_lite_frontend/functions/aggregate.py.
 
-from collections.abc import Callable, Sequence
+Once the table of groups is full, rows of other groups go to partitions, and afterwards a new operator aggregates each
+partition. Further values of DISTINCT aggregates are set aside too, and are deduplicated at the end.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import islice
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
+from argosy.sql.executor.operators import Append, ExecutionContext, MemoryBudget, Operator, OperatorFactory, PacedScan
+from argosy.sql.executor.query.distinct import HashDistinct
+from argosy.sql.executor.spill.spool import Partitions, Spool
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_non_null_values, compile_projection
+from argosy.sql.expression.nodes import Field
 from argosy.sql.functions.aggregate import AGGREGATES, Count, DistinctAggregate, StringAgg
 from argosy.sql.planner import plan
 
-StateFactory = Callable[[], list[Any]]
+Groups = dict[tuple[Any, ...], list[Any]]  # the accumulators of each key
+
+
+class CompiledAggregation:
+    """The generated functions of a GroupBy node."""
+
+    def __init__(self, node: plan.GroupBy) -> None:
+        fields = node.source.fields
+        self.keys = compile_projection(node.keys, fields) if node.keys else None
+        self.inputs = [compile_aggregate_input(each, fields) for each in node.aggregates]
+        self.factories = [accumulator_factory(each) for each in node.aggregates]
 
 
 class HashAggregate:
-    """An operator that reads its whole input and then emits one row per group, in order of first appearance."""
+    """An operator that reads its whole input and then emits one row per group."""
 
     def __init__(
-        self,
-        execution: ExecutionContext,
-        source: Operator,
-        keys: BatchFunction | None,
-        arguments: Sequence[BatchFunction],
-        new_states: StateFactory,
+        self, execution: ExecutionContext, source: Operator, aggregation: CompiledAggregation, level: int = 0
     ) -> None:
-        self._params = execution.params
+        self._execution, self._level = execution, level
         self._source = source
-        self._keys = keys
-        self._arguments = arguments
-        self._new_states = new_states
-        self._rows: Rows | None = None
+        self._aggregation = aggregation
+        self._memory = MemoryBudget(execution)
+        self._overflow: Partitions | None = None
+        # The postponed inputs of DISTINCT aggregates, as (number, value), and the number of each such aggregate.
+        self._postponed: Spool | None = None
+        self._numbers: dict[DistinctAggregate, int] = {}
+        self._output: Operator | None = None
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
         """Return the next batch of groups."""
-        if self._rows is None:
-            self._rows = yield from self._aggregate()
-        batch, self._rows = self._rows[:BATCH_ROWS], self._rows[BATCH_ROWS:]
-        self.exhausted = not self._rows
-        return batch or None
+        if self._output is None:
+            groups = yield from self._aggregate()
+            if self._overflow is None and len(groups) <= BATCH_ROWS:
+                self._output, self.exhausted = Append(), True
+                return next(_result_batches(groups), None)
+            execution = self._execution
+            rest = (
+                HashAggregate(execution, PacedScan(execution, each.batches()), self._aggregation, self._level + 1)
+                for each in (() if self._overflow is None else self._overflow.spools)
+                if each
+            )
+            self._output = Append(PacedScan(execution, _result_batches(groups)), *rest)
+        rows = yield from self._output.next()
+        self.exhausted = self._output.exhausted
+        return rows
 
-    def _aggregate(self) -> Coro[Rows]:
-        groups: dict[tuple[Any, ...], list[Any]] = {}
-        memory = MemoryTracker("GROUP BY")
-        if self._keys is None:
-            groups[()] = self._new_states()
+    def _aggregate(self) -> Coro[Groups]:
+        groups, memory, factories = Groups(), self._memory, self._aggregation.factories
+        if self._aggregation.keys is None:
+            groups[()] = [make() for make in factories]
         while (rows := (yield from self._source.next())) is not None:
+            was_full, new_keys, diverted_keys, diverted = memory.is_full, Rows(), Rows(), Rows()
             for key, batch in self._partition(rows).items():
                 states = groups.get(key)
+                if states is None and was_full:
+                    diverted_keys += [key] * len(batch)
+                    diverted += batch
+                    continue
                 if states is None:
-                    states = groups[key] = self._new_states()
-                    memory.add([key + (None,) * (8 * len(states))])
-                self._accumulate(states, batch, memory)
-        return [(*key, *(each.result() for each in states)) for key, states in groups.items()]
+                    states = groups[key] = [make() for make in factories]
+                    new_keys.append(key)
+                self._accumulate(states, batch)
+            if new_keys:
+                memory.add([new_keys[0] + (None,) * (8 * len(factories))] * len(new_keys))
+            if diverted:
+                self._overflow = self._overflow or self._execution.partitions(self._level)
+                self._overflow.add(diverted_keys, diverted)
+        if self._postponed is not None:
+            yield from self._add_postponed(self._postponed)
+        return groups
 
     def _partition(self, rows: Rows) -> dict[tuple[Any, ...], Rows]:
-        if self._keys is None:
+        if self._aggregation.keys is None:
             return {(): rows}
         parts: dict[tuple[Any, ...], Rows] = {}
-        for key, row in zip(self._keys(rows, self._params), rows, strict=True):
+        for key, row in zip(self._aggregation.keys(rows, self._execution.params), rows, strict=True):
             batch = parts.get(key)
             if batch is None:
                 parts[key] = [row]
@@ -67,38 +104,62 @@ class HashAggregate:
                 batch.append(row)
         return parts
 
-    def _accumulate(self, states: list[Any], rows: Rows, memory: MemoryTracker) -> None:
-        for state, argument in zip(states, self._arguments, strict=True):
-            before = len(state.seen) if type(state) is DistinctAggregate else 0
-            batch = argument(rows, self._params)
-            state.update(batch)
+    def _accumulate(self, states: list[Any], rows: Rows) -> None:
+        params = self._execution.params
+        for state, inputs in zip(states, self._aggregation.inputs, strict=True):
+            values = inputs(rows, params)
+            if type(state) is DistinctAggregate:
+                self._add_distinct(state, values)
+                continue
+            state.update(values)
             if type(state) is StringAgg:
-                memory.add(list(zip(batch, strict=True)))
-            if type(state) is DistinctAggregate and len(state.seen) > before:
-                memory.add([(each,) for each in list(state.seen)[before:]])
+                self._memory.add(list(zip(values, strict=True)))
+
+    def _add_distinct(self, state: DistinctAggregate, values: list[Any]) -> None:
+        unseen = [value for value in dict.fromkeys(values) if value not in state.seen]
+        if not self._memory.is_full:
+            state.update(unseen)
+            self._memory.add(list(zip(unseen, strict=True)))
+        elif unseen:
+            self._postponed = self._postponed or self._execution.spool()
+            number = self._numbers.setdefault(state, len(self._numbers))
+            self._postponed.append([(number, value) for value in unseen])
+
+    def _add_postponed(self, postponed: Spool) -> Coro[None]:
+        states = list(self._numbers)
+        source = HashDistinct(self._execution, PacedScan(self._execution, postponed.batches()))
+        while (rows := (yield from source.next())) is not None:
+            values: dict[int, list[Any]] = {}
+            for number, value in rows:
+                values.setdefault(number, []).append(value)
+            for number, batch in values.items():
+                states[number].update(batch)
+                states[number].seen.clear()  # No value comes again.
+
+
+def _result_batches(groups: Groups) -> Iterator[Rows]:
+    items = iter(groups.items())
+    while rows := [(*key, *[each.result() for each in states]) for key, states in islice(items, BATCH_ROWS)]:
+        yield rows
 
 
 def _all_rows(rows: Rows, _: Sequence[Any]) -> Rows:
     return rows
 
 
-def build_aggregation(node: plan.GroupBy, source: OperatorFactory) -> OperatorFactory:
-    """Return the operator factory for a GroupBy node."""
-    fields = node.source.fields
-    keys = compile_projection(node.keys, fields) if node.keys else None
-    arguments = [
-        _all_rows if each.argument is None else compile_non_null_values(each.argument, fields)
-        for each in node.aggregates
-    ]
-    factories = [_accumulator_factory(each) for each in node.aggregates]
-
-    def new_states() -> list[Any]:
-        return [make() for make in factories]
-
-    return lambda execution: HashAggregate(execution, source(execution), keys, arguments, new_states)
+def compile_aggregate_input(aggregate: plan.Aggregate, fields: Sequence[Field]) -> BatchFunction:
+    """Compile the function that returns the values which an accumulator receives for a batch of rows."""
+    return _all_rows if aggregate.argument is None else compile_non_null_values(aggregate.argument, fields)
 
 
-def _accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Count | DistinctAggregate]:
+def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Count | DistinctAggregate]:
+    """Return the function that creates an accumulator for `aggregate`."""
     make = AGGREGATES[aggregate.name]
     inner = make if aggregate.separator is None else partial(make, aggregate.separator)
     return (lambda: DistinctAggregate(inner())) if aggregate.distinct else inner
+
+
+def build_aggregation(node: plan.GroupBy, source: OperatorFactory) -> OperatorFactory:
+    """Return the operator factory for a GroupBy node."""
+    aggregation = CompiledAggregation(node)
+    return lambda execution: HashAggregate(execution, source(execution), aggregation)

@@ -12,19 +12,22 @@ from argosy.sql.executor.join import build_join
 from argosy.sql.executor.materialize import build_materialize, fallback_scan
 from argosy.sql.executor.operators import (
     ExecutionContext,
-    HashDistinct,
     OperatorFactory,
     build_limit,
-    build_set_operation,
-    build_sort,
     compile_map,
 )
+from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
+from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
+from argosy.sql.executor.query.sort import build_sort
 from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.subquery import CompiledInitPlan, build_apply, run_init_plans
+from argosy.sql.executor.window.operator import build_window
 from argosy.sql.executor.write import WriteExecutor
 from argosy.sql.expression.compiler import ParamRows, Rows
 from argosy.sql.expression.nodes import Parameter, split_conjuncts, walk
 from argosy.sql.functions.environment import Environment
+from argosy.sql.optimizer.joins.estimates import TableRows
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -68,13 +71,18 @@ class Executable:
             return None
 
     def start(
-        self, transaction: KvTransaction, params: tuple[Any, ...], environment: Callable[[], Environment] | None = None
+        self,
+        transaction: KvTransaction,
+        params: tuple[Any, ...],
+        environment: Callable[[], Environment] | None = None,
+        workspace: Workspace | None = None,
     ) -> Coro[ExecutionContext]:
         """Create the execution context for `params`, evaluating all uncorrelated subqueries first.
 
         `environment` is called only if the plan reads the clock or is random.
         """
-        execution, extra_params = ExecutionContext(transaction, params), self.prepared.extra_params
+        execution = ExecutionContext(transaction, params, {}, workspace or Workspace())
+        extra_params = self.prepared.extra_params
         if (position := self.prepared.environment) is not None:
             assert environment is not None, "a plan that reads the clock or is random needs an environment"
             execution.params = (*params, *(None,) * (position - len(params)), environment())
@@ -92,18 +100,24 @@ class Executable:
 
 
 def prepare(
-    statement: Any, tables: Tables, param_types: Sequence[TypeInfo], param_positions: Mapping[str, int]
+    statement: Any,
+    tables: Tables,
+    param_types: Sequence[TypeInfo],
+    param_positions: Mapping[str, int],
+    table_sizes: Mapping[bytes, int] | None = None,
 ) -> plan.PreparedPlan:
-    """Plan and optimize a query, INSERT, UPDATE or DELETE. Raises SqlError."""
+    """Plan and optimize a query, INSERT, UPDATE or DELETE for the known sizes of tables. Raises SqlError."""
     context = PlanContext(tables, param_types, param_positions, plan_query)
     if isinstance(statement, ast.Query):
         query_plan = with_client_types(plan_query(context, statement, None))
     else:
         query_plan = DmlPlanner(context).build(statement)
-    init_plans = tuple(replace(each, query=optimize(each.query)) for each in context.init_plans)
+    table_rows = TableRows(table_sizes or {})
+    root = optimize(query_plan.root, table_rows)
+    init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
     environment = None if context.environment_parameter is None else context.environment_parameter.position
     return plan.PreparedPlan(
-        optimize(query_plan.root), query_plan.columns, init_plans, context.extra_params, environment
+        root, query_plan.columns, init_plans, context.extra_params, environment, tuple(table_rows.used.values())
     )
 
 
@@ -197,6 +211,12 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             return build_set_operation(
                 node, build_operator(node.left, instrument), build_operator(node.right, instrument)
             )
+        case plan.Recursive():
+            return build_recursive(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
+        case plan.WorkTable():
+            return build_work_table(node)
+        case plan.Series():
+            return build_series(node)
         case plan.Materialize():
             return build_materialize(node, build_operator(node.source, instrument), build_scan(fallback_scan(node)))
     source = build_operator(node.source, instrument)
@@ -207,10 +227,14 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             return build_aggregation(node, source)
         case plan.Sort():
             return build_sort(node, source)
+        case plan.Window():
+            return build_window(node, source)
+        case plan.DistinctOn():
+            return build_distinct_on(node, source)
         case plan.Limit():
             return build_limit(node, source)
     assert isinstance(node, plan.Distinct), f"unknown plan node: {node!r}"
-    return lambda execution: HashDistinct(source(execution))
+    return lambda execution: HashDistinct(execution, source(execution))
 
 
 def load_tables(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[Tables]:

@@ -1,30 +1,49 @@
-"""Operators for inner and left joins: hash join, lookup join, and a run-time choice between the two."""
+"""The hash join, the lookup join, and a run-time choice between the two."""
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
+from math import inf
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_CACHE_SIZE, LOOKUP_KEYS, LOOKUP_ROWS, LOOKUP_SPANS
-from argosy.sql.executor.operators import Append, ExecutionContext, MemoryTracker, Operator, OperatorFactory
+from argosy.sql.base.limits import (
+    BATCH_ROWS,
+    FEW_LOOKUPS,
+    KEY_LOOKUP_COST,
+    KEYS_MAX,
+    LOOKUP_CACHE_SIZE,
+    LOOKUP_KEYS,
+    LOOKUP_ROWS,
+    LOOKUP_SPANS,
+    SPAN_LOOKUP_COST,
+)
+from argosy.sql.executor.operators import (
+    Append,
+    ExecutionContext,
+    MemoryBudget,
+    Operator,
+    OperatorFactory,
+    PacedScan,
+)
+from argosy.sql.executor.query.block_join import BlockJoin, CompiledJoin, RowsByKey
 from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan, ScanDecoder
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection
+from argosy.sql.executor.spill.workspace import estimate_row_bytes
+from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
 
-RowsByKey = dict[tuple[Any, ...], Rows]
 JoinFactory = Callable[[Operator], Operator]  # Creates a join from its left input.
 
 
-class JoinMatcher:
-    """The matching step that all joins share: pairs left rows with the right rows of their keys."""
+class JoinMatcher(CompiledJoin):
+    """The matching step that hash and lookup joins share: pairs left rows with the right rows of their keys."""
 
     def __init__(self, node: plan.Join) -> None:
-        self.left_keys = compile_projection(node.left_keys, node.left.fields)
-        self._condition = None if node.condition is None else compile_filter(node.condition, node.fields)
-        self._null_padding = (None,) * len(node.right.fields) if node.outer else None
+        super().__init__(node)
+        self.right_repeats = not plan.reads_work_table(node.right)
 
     def join_rows(self, rows: Rows, keys: Rows, rows_by_key: RowsByKey, params: Sequence[Any]) -> Iterator[Rows]:
         """Yield the joined rows for a batch of left rows.
@@ -32,24 +51,30 @@ class JoinMatcher:
         The output is produced lazily and in batches, because one left row may match every right row. A key that
         contains NULL matches nothing.
         """
-        output: Rows = []
-        condition, null_padding = self._condition, self._null_padding
+        output, examined = Rows(), 0
+        condition, padding = self.condition, self.right_padding
         for row, key in zip(rows, keys, strict=True):
-            matches = [row + right_row for right_row in rows_by_key.get(key, ())]
-            if condition is not None and matches:
-                matches = condition(matches, params)
+            if matches := rows_by_key.get(key):
+                examined += len(matches)
+                matches = [row + right_row for right_row in matches]
+                if condition is not None:
+                    matches = condition(matches, params)
             if matches:
                 output += matches
-            elif null_padding is not None:
-                output.append(row + null_padding)
-            if len(output) >= BATCH_ROWS:
+            elif padding is not None:
+                output.append(row + padding)
+                examined += 1
+            if examined >= BATCH_ROWS:
                 yield output
-                output = []
+                output, examined = [], 0
         yield output
 
 
 class HashJoin:
-    """A join that holds the right side in a hash table. Without keys, it is a nested loop join."""
+    """A join that holds the right side in a hash table. Without keys, it is a nested loop join.
+
+    A `BlockJoin` takes over if the right side does not fit in memory, and for a FULL JOIN.
+    """
 
     def __init__(
         self,
@@ -57,23 +82,25 @@ class HashJoin:
         left: Operator,
         right: Operator,
         matcher: JoinMatcher,
-        right_keys: BatchFunction,
         left_lookup: "KeyLookup | None",
     ) -> None:
         self._execution, self._params = execution, execution.params
         self._left_lookup = left_lookup
         self._left, self._right = left, right
         self._matcher = matcher
-        self._right_keys = right_keys
         self._hash_table: RowsByKey | None = None
+        self._block_join: Operator | None = None
         self._output: Iterator[Rows] = iter(())
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
         """Return the next batch of joined rows."""
         if self._hash_table is None:
-            self._hash_table = yield from self._build_hash_table()
-            yield from self._narrow_left(self._hash_table)
+            self._hash_table = yield from self._start()
+        if self._block_join is not None:
+            rows = yield from self._block_join.next()
+            self.exhausted = rows is None
+            return rows
         while (batch := next(self._output, None)) is None:
             rows = yield from self._left.next()
             if rows is None:
@@ -81,16 +108,36 @@ class HashJoin:
                 return None
             keys = self._matcher.left_keys(rows, self._params)
             self._output = self._matcher.join_rows(rows, keys, self._hash_table, self._params)
+        yield from self._execution.workspace.pace(len(batch) if self._matcher.condition is None else BATCH_ROWS)
         return batch
 
+    def _start(self) -> Coro[RowsByKey]:
+        """Build the hash table, unless an earlier iteration of a recursive query has built it."""
+        kept = self._execution.hash_tables if self._matcher.right_repeats else None
+        rows_by_key: RowsByKey | None = None if kept is None else kept.get(id(self._matcher))
+        if rows_by_key is None:
+            rows_by_key = yield from self._build_hash_table()
+        if self._block_join is None:
+            if kept is not None:
+                kept[id(self._matcher)] = rows_by_key
+            yield from self._narrow_left(rows_by_key)
+        return rows_by_key
+
     def _build_hash_table(self) -> Coro[RowsByKey]:
-        memory, rows_by_key = MemoryTracker("the right side of a join"), RowsByKey()
-        while (rows := (yield from self._right.next())) is not None:
+        execution, matcher = self._execution, self._matcher
+        memory, rows_by_key, batches = MemoryBudget(execution), RowsByKey(), deque[Rows]()
+        while not memory.is_full and (rows := (yield from self._right.next())) is not None:
             memory.add(rows)
-            for row, key in zip(rows, self._right_keys(rows, self._params), strict=True):
+            batches.append(rows)
+            for row, key in () if matcher.node.full else zip(rows, matcher.right_keys(rows, self._params), strict=True):
                 if None not in key:
                     rows_by_key.setdefault(key, []).append(row)
-        return rows_by_key
+        if not memory.is_full and not matcher.node.full:
+            return rows_by_key
+        read = PacedScan(execution, (batches.popleft() for _ in range(len(batches))))
+        right = Append(read, self._right) if memory.is_full else read
+        self._block_join = BlockJoin(execution, self._left, right, matcher, memory.is_full)
+        return {}
 
     def _narrow_left(self, rows_by_key: RowsByKey) -> Coro[None]:
         """Replace the left scan with lookups if the right side has few keys and they match few left rows."""
@@ -113,12 +160,12 @@ class LookupJoin:
         self._lookup = lookup
         self._rows: Rows = []
         self._cache = RowsByKey()
-        self._output: Iterator[Rows] = iter(())
+        self._output: Operator = Append()
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
         """Return the next batch of joined rows."""
-        while (batch := next(self._output, None)) is None:
+        while (batch := (yield from self._output.next())) is None:
             if not self._rows:
                 rows = yield from self._left.next()
                 if rows is None:
@@ -128,19 +175,22 @@ class LookupJoin:
             self._output = yield from self._lookup_batch()
         return batch
 
-    def _lookup_batch(self) -> Coro[Iterator[Rows]]:
-        """Fetch the right rows for the next batch of left rows, and return an iterator over the joined rows."""
-        params, batch_size = self._execution.params, self._lookup.batch_size
-        left_rows, self._rows = self._rows[:batch_size], self._rows[batch_size:]
-        keys = self._matcher.left_keys(left_rows, params)
+    def _lookup_batch(self) -> Coro[Operator]:
+        """Fetch the right rows for the next batch of left rows, and return an operator for the joined rows."""
+        execution, lookup = self._execution, self._lookup
+        left_rows, self._rows = self._rows[: lookup.batch_size], self._rows[lookup.batch_size :]
+        keys = self._matcher.left_keys(left_rows, execution.params)
         if len(self._cache) > LOOKUP_CACHE_SIZE:
             self._cache = RowsByKey()
         missing_keys = [key for key in dict.fromkeys(keys) if None not in key and key not in self._cache]
-        rows_by_key = yield from self._lookup.fetch(self._execution, missing_keys)
-        if self._lookup.is_unique:
+        rows_by_key = yield from lookup.fetch(execution, missing_keys)
+        if rows_by_key is None:
+            left = InMemoryScan(iter((left_rows,)))
+            return BlockJoin(execution, left, lookup.scan(execution, missing_keys), self._matcher, False)
+        if lookup.is_unique:
             self._cache.update((key, rows_by_key.get(key, [])) for key in missing_keys)
             rows_by_key = self._cache
-        return self._matcher.join_rows(left_rows, keys, rows_by_key, params)
+        return PacedScan(execution, self._matcher.join_rows(left_rows, keys, rows_by_key, execution.params))
 
 
 class AdaptiveJoin:
@@ -192,11 +242,20 @@ class KeyLookup:
 
     def __init__(self, scan: plan.Scan, columns: int) -> None:
         self._decoder = ScanDecoder(scan)
+        self._row_bytes = estimate_row_bytes((None,) * len(scan.table.columns))
         self.is_unique = scan.index.is_unique_prefix(columns)
         self.batch_size = LOOKUP_KEYS if self.is_unique else LOOKUP_SPANS
+        scan_cost = scan.table_rows // (KEY_LOOKUP_COST if self.is_unique else SPAN_LOOKUP_COST)
+        self._keys_max = max(FEW_LOOKUPS, scan_cost) if scan.table_rows else inf
 
     def is_selective(self, execution: ExecutionContext, keys: Iterable[tuple[Any, ...]]) -> Coro[bool]:
-        """Return whether the keys match at most KEYS_MAX rows or entries in total, and none far exceeds its share."""
+        """Return whether looking up the keys costs less than scanning the table.
+
+        They must be few for the table's size and match at most KEYS_MAX rows, and none may far exceed its share.
+        """
+        keys = dict.fromkeys(keys)
+        if len(keys) > self._keys_max:
+            return False
         if self.is_unique:
             return True
         budget, prefixes = KEYS_MAX, list(self._encode_keys(key for key in keys if None not in key).values())
@@ -223,23 +282,25 @@ class KeyLookup:
         """Map each key to the prefix of its rows or entries."""
         return {key: self._decoder.prefix + encode_tuple(key) for key in keys}
 
-    def fetch(self, execution: ExecutionContext, keys: Rows) -> Coro[RowsByKey]:
-        """Fetch the rows of `keys`, grouped by key."""
+    def fetch(self, execution: ExecutionContext, keys: Rows) -> Coro[RowsByKey | None]:
+        """Fetch the rows of `keys`, grouped by key. Returns None if there are too many to hold in memory."""
         prefixes = self._encode_keys(keys)
         if self.is_unique:
             values = yield from execution.transaction.get_many(map(stored_key, prefixes.values()))
             parts: Sequence[KeyValues] = [[] if value is None else [(b"", value)] for value in values]
         else:
             yield from execution.transaction.ensure_start_ts()
+            limit = execution.memory_limit // (LOOKUP_SPANS * self._row_bytes) + 1
             parts = yield from Gather(
-                tuple(execution.transaction.scan(*prefix_span(each)) for each in prefixes.values())
+                tuple(execution.transaction.scan(*prefix_span(each), limit) for each in prefixes.values())
             )
+            if limit in map(len, parts):
+                return None
             parts = list(map(self._decoder.with_prefix, prefixes.values(), parts))
-        params, rows_by_key, memory = execution.params, RowsByKey(), MemoryTracker("the right side of a join")
+        params, rows_by_key = execution.params, RowsByKey()
         for key, pairs in zip(prefixes, parts, strict=True):
             if pairs:
                 rows_by_key[key] = self._decoder.decode_entries(pairs, params)
-                memory.add(rows_by_key[key])
         if self._decoder.decode_rows is None:
             return rows_by_key
         return (yield from self._fetch_rows(execution, rows_by_key, self._decoder.decode_rows))
@@ -251,11 +312,10 @@ class KeyLookup:
         for start in range(0, len(row_keys), LOOKUP_KEYS):
             values += yield from execution.transaction.get_many(row_keys[start : start + LOOKUP_KEYS])
         remaining_values = iter(values)
-        result, memory = RowsByKey(), MemoryTracker("the right side of a join")
+        result = RowsByKey()
         for key, primary_keys in rows_by_key.items():
             pairs = [(b"", value) for value in islice(remaining_values, len(primary_keys)) if value is not None]
             result[key] = decode(pairs, execution.params)
-            memory.add(result[key])
         return result
 
 
@@ -265,11 +325,10 @@ def build_join(node: plan.Join, left: OperatorFactory, right: OperatorFactory) -
     lookup_scan = node.right if node.lookup else node.right_lookup
     lookup = None if lookup_scan is None else KeyLookup(lookup_scan, len(node.right_keys))
     left_lookup = None if node.left_lookup is None else KeyLookup(node.left_lookup, len(node.left_keys))
-    keys = compile_projection(node.right_keys, node.right.fields)
 
     def make(execution: ExecutionContext) -> Operator:
         def hash_join(rows: Operator) -> Operator:
-            return HashJoin(execution, rows, right(execution), matcher, keys, left_lookup)
+            return HashJoin(execution, rows, right(execution), matcher, left_lookup)
 
         if lookup is None:
             return hash_join(left(execution))

@@ -1,17 +1,21 @@
 """Caching of scans that a correlated subquery would otherwise repeat for every outer row.
 
-The rows are read once per execution, only as far as needed, and are grouped by key. If they exceed the memory limit or
-one of them raises an error, the cache is abandoned and the table is scanned again for each outer row.
+The rows are read once per execution, only as far as needed, and are grouped by key. Those that exceed the memory limit
+go to a temporary file. If one of them raises an error, the cache is abandoned and the table is scanned again for each
+outer row. The same happens if a cache without keys is full, because reading it back would save nothing.
 sql_lite_frontend/optimizer/materialization.py decides which scans are cached.
 """
 
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
+from argosy.sql.executor.operators import ExecutionContext, MemoryBudget, Operator, OperatorFactory
+from argosy.sql.executor.spill.row_index import RowIndex
+from argosy.sql.executor.subquery import DEFERRED_ERROR_CLASSES
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection, compile_scalar
 from argosy.sql.planner import plan
 
@@ -19,14 +23,16 @@ from argosy.sql.planner import plan
 class MaterializedRows:
     """The rows read so far from a source, grouped by key and in source order within each key.
 
-    `exhausted` means that the source has no more rows. `failed` means that the cache was abandoned.
+    `exhausted` means that the source has no more rows. `failed` means that the cache was abandoned. `overflow`
+    has the rows that follow those in `rows_by_key`.
     """
 
     def __init__(self, execution: ExecutionContext, source: Operator, keys: BatchFunction) -> None:
-        self._params = execution.params
+        self._execution = execution
         self._source = source
         self._keys = keys
-        self._memory = MemoryTracker("a cached table of a subquery")
+        self._memory = MemoryBudget(execution)
+        self.overflow: RowIndex | None = None
         self.rows_by_key: dict[tuple[Any, ...], Rows] = {}
         self.exhausted = self.failed = False
 
@@ -37,12 +43,24 @@ class MaterializedRows:
             if rows is None:
                 self.exhausted = True
                 return
-            self._memory.add(rows)
-            for row, key in zip(rows, self._keys(rows, self._params), strict=True):
+            keys = self._keys(rows, self._execution.params)
+        except SqlError as error:
+            if error.state[:2] not in DEFERRED_ERROR_CLASSES:
+                raise
+            self._abandon()
+            return
+        self._memory.add(rows)
+        if not self._memory.is_full:
+            for row, key in zip(rows, keys, strict=True):
                 self.rows_by_key.setdefault(key, []).append(row)
-        except SqlError:
-            self.failed = True
-            self.rows_by_key = {}
+        elif () in keys[:1]:
+            self._abandon()
+        else:
+            self.overflow = self.overflow or RowIndex(self._execution.workspace, self._memory.limit)
+            self.overflow.add(keys, rows)
+
+    def _abandon(self) -> None:
+        self.failed, self.rows_by_key, self.overflow = True, {}, None
 
 
 class MaterializeOperator:
@@ -57,6 +75,7 @@ class MaterializeOperator:
         self._fallback = fallback
         self._fallback_operator: Operator | None = None
         self._rows: Rows = []
+        self._spilled: Iterator[Rows] | None = None
         self._emitted_count = 0  # cached rows already returned
         self._emitted = Counter[tuple[Any, ...]]()
         self.exhausted = None in key
@@ -69,11 +88,17 @@ class MaterializeOperator:
             batch = self._rows[self._emitted_count :]
             if batch:
                 self._emitted_count += len(batch)
+                yield from self._execution.workspace.pace(len(batch))
                 return batch
-            if cache.exhausted:
-                self.exhausted = True
-            else:
+            if not cache.exhausted:
                 yield from cache.read_batch()
+                continue
+            if cache.overflow is not None:
+                self._spilled = self._spilled or cache.overflow.find(self._key)
+                if (spilled := next(self._spilled, None)) is not None:
+                    yield from self._execution.workspace.pace(len(spilled))
+                    return spilled
+            self.exhausted = True
         return None if self.exhausted else (yield from self._read_fallback())
 
     def _read_fallback(self) -> Coro[Rows | None]:

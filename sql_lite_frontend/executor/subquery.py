@@ -10,9 +10,11 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import OPERATOR_MEMORY_MAX
-from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory, estimate_row_bytes
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
+from argosy.sql.executor.spill.row_index import RowSet, ValueSet
+from argosy.sql.executor.spill.workspace import estimate_row_bytes
 from argosy.sql.expression.compiler import BatchFunction, InSet, Rows, compile_projection
+from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
 
 DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
@@ -33,17 +35,23 @@ def run_init_plans(
 ) -> Coro[ExecutionContext]:
     """Evaluate the uncorrelated subqueries, and return a context whose parameters include their results."""
     params = [*execution.params, *(None,) * extra_params]
-    extended = ExecutionContext(execution.transaction, params)
+    extended = execution.with_params(params)
     for each in init_plans:
-        params[each.position] = yield from evaluate_subquery(each.kind, each.factory(extended))
+        params[each.position] = yield from evaluate_subquery(each.kind, each.factory(extended), extended)
     return extended
 
 
-def evaluate_subquery(kind: str, source: Operator) -> Coro[Any]:
-    """Evaluate a subquery to a scalar, a boolean for EXISTS, an `InSet` for IN, or a deferred error."""
+def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Any]:
+    """Evaluate a subquery to a scalar, a boolean for EXISTS, a summary for IN or ANY, or a deferred error."""
     try:
-        if kind == "in":
-            return (yield from _collect_values(source))
+        if kind in ("in", "in rows"):
+            rows_with_null, others = yield from _collect_rows(source, execution)
+            if kind == "in rows":
+                return InRows(others, rows_with_null)
+            values = ValueSet(others)
+            return InSet(values if others.has_spilled else frozenset(values), bool(rows_with_null))
+        if kind == "any":
+            return (yield from _find_extremes(source))
         rows = yield from _read_rows(source, 1 if kind == "exists" else 2)
         if kind == "exists":
             return bool(rows)
@@ -63,13 +71,23 @@ def _read_rows(source: Operator, count: int) -> Coro[Rows]:
     return result
 
 
-def _collect_values(source: Operator) -> Coro[InSet]:
-    memory, result = MemoryTracker("an IN subquery"), set[Any]()
+def _collect_rows(source: Operator, execution: ExecutionContext) -> Coro[tuple[RowSet, RowSet]]:
+    with_null, others = (RowSet(execution.workspace, execution.memory_limit) for _ in range(2))
     while (rows := (yield from source.next())) is not None:
-        new_rows = {row for row in rows if row[0] not in result}
-        memory.add(list(new_rows))
-        result.update(row[0] for row in new_rows)
-    return InSet(frozenset(result - {None}), None in result)
+        with_null.add_new(row for row in rows if None in row)
+        others.add_new(row for row in rows if None not in row)
+    return with_null, others
+
+
+def _find_extremes(source: Operator) -> Coro[Extremes]:
+    extremes, has_null = list[Any](), False
+    while (rows := (yield from source.next())) is not None:
+        values = [value for (value,) in rows if value is not None]
+        has_null = has_null or len(values) < len(rows)
+        if values:
+            extremes = [min(extremes + values), max(extremes + values)]
+    least, greatest = extremes or (None, None)
+    return Extremes(least, greatest, has_null)
 
 
 class ApplyOperator:
@@ -93,49 +111,42 @@ class ApplyOperator:
         self._query = query
         self._results: dict[CorrelationKey, Any] = {}
         self._bytes = 0
+        self._pending: Rows = []
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """Return the next batch of rows, each with its subquery result."""
-        rows = yield from self._source.next()
-        self.exhausted = self._source.exhausted
+        """Return the next batch of rows, each with its subquery result. A full cache ends the batch early."""
+        rows = self._pending or (yield from self._source.next())
         if rows is None:
+            self.exhausted = True
             return None
-        keys = self._keys(rows, self._execution.params)
-        needed = dict.fromkeys(keys)
-        for key in needed:
+        execution, output = self._execution, Rows()
+        for row, key in zip(rows, self._keys(rows, execution.params), strict=True):
             if key not in self._results:
-                result = yield from self._evaluate(key)
-                self._cache_result(key, result, needed)
-        results = self._results
-        return [(*row, results[key]) for row, key in zip(rows, keys, strict=True)]
+                if self._bytes > execution.memory_limit:
+                    self._results, self._bytes = {}, 0
+                    break
+                result = self._results[key] = yield from self._evaluate(key)
+                self._bytes += _estimate_result_bytes(key, result)
+                yield from execution.workspace.pace(0)
+            output.append((*row, self._results[key]))
+        self._pending = rows[len(output) :]
+        self.exhausted = self._source.exhausted and not self._pending
+        return output
 
     def _evaluate(self, key: CorrelationKey) -> Coro[Any]:
         params = list(self._execution.params)
         for position, value in zip(self._positions, key, strict=True):
             params[position] = value
-        return (
-            yield from evaluate_subquery(
-                self._kind,
-                self._query(ExecutionContext(self._execution.transaction, params, self._execution.materialized)),
-            )
-        )
-
-    def _cache_result(self, key: CorrelationKey, result: Any, needed: dict[CorrelationKey, None]) -> None:
-        """Cache a result. If the cache is full, keep only the `needed` keys, and raise 53200 if those do not fit."""
-        self._results[key] = result
-        self._bytes += _estimate_result_bytes(key, result)
-        if self._bytes > OPERATOR_MEMORY_MAX:
-            self._results = {each: cached for each, cached in self._results.items() if each in needed}
-            self._bytes = sum(_estimate_result_bytes(each, cached) for each, cached in self._results.items())
-            if self._bytes > OPERATOR_MEMORY_MAX:
-                raise SqlError("53200", f"subquery results exceed the memory limit of {OPERATOR_MEMORY_MAX >> 20} MiB")
+        execution = self._execution.with_params(params)
+        return evaluate_subquery(self._kind, self._query(execution), execution)
 
 
 def _estimate_result_bytes(key: CorrelationKey, result: Any) -> int:
-    sample = next(iter(result.values), None) if isinstance(result, InSet) else result
-    count = len(result.values) if isinstance(result, InSet) else 1
-    return estimate_row_bytes(key) + count * estimate_row_bytes((sample,))
+    values = (
+        result.values if isinstance(result, InSet) else result.complete if isinstance(result, InRows) else (result,)
+    )
+    return estimate_row_bytes(key) + len(values) * estimate_row_bytes((next(iter(values), None),))
 
 
 def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:

@@ -8,7 +8,9 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX
 from argosy.sql.base.settings import default_value
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
+from argosy.sql.storage.table_sizes import TableSizes
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
@@ -82,7 +84,16 @@ class TransactionState:
        but never changed otherwise, so a savepoint needs only its identity and length.
     """
 
-    def __init__(self, transaction: KvTransaction, autocommit: bool, sources: Sources, session: SessionState) -> None:
+    def __init__(
+        self,
+        transaction: KvTransaction,
+        autocommit: bool,
+        sources: Sources,
+        session: SessionState,
+        workspace: Workspace,
+        table_sizes: TableSizes,
+    ) -> None:
+        self.workspace, self.table_sizes = workspace, table_sizes
         self.transaction = transaction
         self.autocommit = autocommit
         self.session = session

@@ -8,7 +8,7 @@ Conditions use the last two, which avoids three-valued logic at run time.
 """
 
 import ast
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from operator import itemgetter
 from typing import Any
@@ -59,7 +59,7 @@ def _or(parts: list[ast.expr]) -> ast.expr:
 class InSet:
     """The result of an IN subquery: its non-NULL values, and whether it also returned NULL."""
 
-    values: frozenset[Any]
+    values: Collection[Any]
     has_null: bool
 
 

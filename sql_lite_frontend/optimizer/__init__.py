@@ -7,12 +7,12 @@
     projection_merge.py       merges stacked projections
     index_selection.py        chooses the index of each scan and turns conditions into spans
     implication.py            decides whether a condition implies the predicate of a partial index
+    joins/                    takes conditions out of ORs and orders the joins
     join_selection.py         chooses join keys and join methods
     sort_limit.py             optimizes MIN and MAX, removes redundant sorts and pushes down limits
     materialization.py        caches scans inside correlated subqueries
     column_pruning.py         removes unused columns from scans
 
-Rules look only at the plan. There are no statistics, and tables are joined in the order written. A plan node holds its
-inputs in the attributes listed in `plan.CHILD_ATTRIBUTES`, so every rule can traverse a node type that it does not know
-and leaves it unchanged.
+Rules look only at the plan and, for joins, at estimated table sizes. A plan node holds its inputs in the attributes
+listed in `plan.CHILD_ATTRIBUTES`, so every rule can traverse a node type that it does not know and leaves it unchanged.
 """

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Field
+from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
@@ -31,6 +31,13 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
                 left_lookup=node.left_lookup and replace(node.left_lookup, fields=pruned.left.fields),
             )
         case plan.Project():
+            # An unused column that is only passed on would keep its scan from dropping it.
+            kept = [
+                pair
+                for pair in zip(node.expressions, node.fields, strict=True)
+                if pair[1] in needed or not isinstance(pair[0], Field)
+            ]
+            node = replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))
             child_needs = nodes.referenced_fields(*node.expressions)
         case plan.GroupBy():
             child_needs = nodes.referenced_fields(*node.keys, *(each.argument for each in node.aggregates))
@@ -38,6 +45,10 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
             child_needs = needed | nodes.referenced_fields(*node.keys)
         case plan.Sort():
             child_needs = needed | dict.fromkeys(key.field for key in node.keys)
+        case plan.DistinctOn():
+            child_needs = needed | dict.fromkeys(node.keys)
+        case plan.Window():
+            child_needs = needed | _window_inputs(node)
         case plan.Limit():
             child_needs = needed
         case plan.Apply():
@@ -46,8 +57,17 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
             )
             query = _prune(node.query, dict.fromkeys(node.query.fields))
             return replace(node, source=_prune(node.source, source_needs), query=query)
-        case plan.SetOperation():
+        case plan.SetOperation() | plan.Recursive():
             return map_children(node, lambda each: _prune(each, dict.fromkeys(each.fields)))
         case _:
             child_needs = dict.fromkeys(node.source.fields) if hasattr(node, "source") else {}
     return map_children(node, lambda each: _prune(each, child_needs))
+
+
+def _window_inputs(node: plan.Window) -> dict[Field, None]:
+    inputs: list[Expression | None] = [*node.partition, *(each.field for each in node.order)]
+    for call in node.calls:
+        start, end = call.frame.start, call.frame.end
+        inputs += (*call.arguments, start.offset, start.key, end.offset, end.key)
+        inputs.append(None if call.aggregate is None else call.aggregate.argument)
+    return nodes.referenced_fields(*inputs)

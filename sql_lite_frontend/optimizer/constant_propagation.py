@@ -22,7 +22,7 @@ def _propagate(node: Any) -> Any:
     if isinstance(node, plan.Join) and node.outer:
         return node
     known = dict.fromkeys(_known_conjuncts(node))
-    pairs = [pair for conjunct in known if (pair := _equated_fields(conjunct)) is not None]
+    pairs = [pair for conjunct in known if (pair := equated_fields(conjunct)) is not None]
     derived: list[Expression] = []
     # The loop also visits the predicates that it derives, so they propagate transitively.
     for conjunct in chain(list(known), derived):
@@ -42,7 +42,8 @@ def _known_conjuncts(node: Any) -> Iterator[Expression]:
             yield from _known_conjuncts(each)
 
 
-def _equated_fields(conjunct: Expression) -> tuple[Field, Field] | None:
+def equated_fields(conjunct: Expression) -> tuple[Field, Field] | None:
+    """Return the operands of an equality between two fields of one type, or None for any other conjunct."""
     if not isinstance(conjunct, Operation) or conjunct.name != "=":
         return None
     left, right = conjunct.arguments

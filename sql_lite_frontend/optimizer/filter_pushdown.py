@@ -24,6 +24,8 @@ def _map_expressions(node: Any, transform: Callable[[Expression], Expression]) -
             return replace(node, condition=transform(node.condition))
         case plan.Project():
             return replace(node, expressions=tuple(map(transform, node.expressions)))
+        case plan.Series():
+            return replace(node, start=transform(node.start), stop=transform(node.stop), step=transform(node.step))
         case plan.Values():
             return replace(node, rows=tuple(tuple(map(transform, row)) for row in node.rows))
         case plan.GroupBy():
@@ -52,7 +54,9 @@ def push_filters(root: Any) -> Any:
     """Move each conjunct down to the lowest node that provides all of its fields, ideally into a scan.
 
     A filter above an outer join is not pushed into its right side. There it would turn matched left rows into
-    NULL-padded ones instead of removing them. A volatile conjunct stays in a filter, where it is evaluated once for
+    NULL-padded ones instead of removing them. A FULL JOIN pads both sides.
+
+    A volatile conjunct stays in a filter, where it is evaluated once for
     each row and is hidden from the rules that choose spans and join keys.
     """
     return transform_up(root, _push_filter)
@@ -61,7 +65,7 @@ def push_filters(root: Any) -> Any:
 def _push_filter(node: Any) -> Any:
     if isinstance(node, plan.Filter):
         return _push(node.source, split_conjuncts(node.condition))
-    if isinstance(node, plan.Join) and node.condition is not None:
+    if isinstance(node, plan.Join) and node.condition is not None and not node.full:
         left, right, rest = _partition_conjuncts(node, split_conjuncts(node.condition))
         if node.outer:
             left, rest = (), (*left, *rest)
@@ -97,7 +101,7 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
     match node:
         case plan.Scan():
             return replace(node, condition=conjoin(node.condition, *conjuncts))
-        case plan.Join():
+        case plan.Join() if not node.full:
             left, right, rest = _partition_conjuncts(node, conjuncts)
             if node.outer:
                 right, rest = (), (*right, *rest)

@@ -32,6 +32,8 @@ def _plan_join(node: plan.Join) -> plan.Join:
         left_keys=tuple(left for left, _ in pairs),
         right_keys=tuple(right for _, right in pairs),
     )
+    if node.full:
+        return join
     join = _try_lookup_join(join) or join
     return join if join.lookup else _add_left_lookup(join)
 
@@ -116,8 +118,10 @@ def _index_prefix_pairs(pairs: list[KeyPair], scan: plan.Scan, index: Index) -> 
 
 def _is_constrained(node: Any) -> bool:
     while isinstance(node, plan.Join | plan.Filter):
+        if isinstance(node, plan.Join) and node.full:
+            return False
         node = node.left if isinstance(node, plan.Join) else node.source
-    return isinstance(node, plan.Values) or (isinstance(node, plan.Scan) and not node.span.is_full)
+    return isinstance(node, plan.Values | plan.WorkTable) or (isinstance(node, plan.Scan) and not node.span.is_full)
 
 
 def _is_filtered(node: Any) -> bool:

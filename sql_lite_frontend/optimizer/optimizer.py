@@ -1,7 +1,4 @@
-"""The optimizer's entry point, which applies the rewrite rules in a fixed order.
-
-There are no statistics. A plan depends only on the statement and the schema, so the same text gets the same plan.
-"""
+"""The optimizer's entry point, which applies the rewrite rules in a fixed order."""
 
 from typing import Any
 
@@ -10,16 +7,23 @@ from argosy.sql.optimizer.constant_propagation import propagate_constants
 from argosy.sql.optimizer.filter_pushdown import fold_constants, push_filters
 from argosy.sql.optimizer.index_selection import select_indexes
 from argosy.sql.optimizer.join_selection import select_joins
+from argosy.sql.optimizer.joins.disjunctions import factor_disjunctions
+from argosy.sql.optimizer.joins.estimates import TableRows
+from argosy.sql.optimizer.joins.order import order_joins
 from argosy.sql.optimizer.materialization import materialize_scans
 from argosy.sql.optimizer.projection_merge import merge_projections
 from argosy.sql.optimizer.sort_limit import eliminate_sorts, optimize_min_max, push_limits
 from argosy.sql.optimizer.visitor import Rule
 
-RULES: tuple[Rule, ...] = (
+# These rules put the conditions in place, which the estimates for the join order rely on.
+LOGICAL_RULES: tuple[Rule, ...] = (
     fold_constants,  # First, so that the other rules see simplified expressions.
+    factor_disjunctions,
     propagate_constants,  # Before pushdown, so that derived predicates are pushed down too.
     push_filters,  # Before index and join selection, which use the conditions on scans and joins.
     merge_projections,  # Before the rules that look for a scan directly below a projection.
+)
+PHYSICAL_RULES: tuple[Rule, ...] = (
     optimize_min_max,  # Before index selection, which can then choose an index for the order that it needs.
     select_indexes,  # Before join selection, because a narrowed left scan favors a lookup join.
     select_joins,
@@ -30,8 +34,8 @@ RULES: tuple[Rule, ...] = (
 )
 
 
-def optimize(root: Any) -> Any:
+def optimize(root: Any, table_rows: TableRows) -> Any:
     """Apply all rules to a plan."""
-    for rule in RULES:
+    for rule in (*LOGICAL_RULES, lambda node: order_joins(node, table_rows), *PHYSICAL_RULES):
         root = rule(root)
     return root

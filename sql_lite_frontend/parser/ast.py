@@ -85,11 +85,58 @@ class Cast:
 
 @dataclass(frozen=True, slots=True)
 class Subquery:
-    """A subquery in an expression. `kind` is `scalar`, `exists` or `in`; `test` is the left operand of IN."""
+    """A subquery in an expression. `kind` is `scalar`, `exists`, `in` or `any`.
+
+    `test` is the left operand of IN, which may be a tuple of expressions, or of `operator ANY`. If a row value is
+    compared with the subquery, each of its columns is a scalar subquery with `column` set to (position, width).
+    """
 
     kind: str
     query: "Query"
     test: Any | None = None
+    location: int = -1
+    operator: str = "="
+    column: tuple[int, int] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class FrameBound:
+    """A bound of a window frame. `direction` is -1 for PRECEDING, 0 for CURRENT ROW and 1 for FOLLOWING.
+
+    PRECEDING or FOLLOWING without an `offset` is UNBOUNDED.
+    """
+
+    direction: int
+    offset: Any | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Frame:
+    """A window frame. `unit` is `rows`, `range` or `groups`. `exclude` is `current row`, `group`, `ties` or empty."""
+
+    unit: str
+    start: FrameBound
+    end: FrameBound
+    exclude: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Window:
+    """A window, which may build on the one that the WINDOW clause names `base`."""
+
+    base: str
+    partition_by: tuple[Any, ...]
+    order_by: tuple["OrderByItem", ...]
+    frame: Frame | None
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class WindowCall:
+    """A function call with OVER."""
+
+    call: Call
+    window: Window
     location: int = -1
 
 
@@ -106,7 +153,8 @@ class TableName:
 class DerivedTable:
     """A subquery in FROM, with its alias and any column aliases.
 
-    If `is_cte` is true, the query was defined by WITH and cannot refer to outer columns.
+    If `is_cte` is true, the query was defined elsewhere. It then sees the outer columns of its WITH clause, which is
+    `levels_up` expression subqueries further out, or none at all if that is None.
     """
 
     query: "Query"
@@ -114,16 +162,51 @@ class DerivedTable:
     columns: tuple[str, ...]
     is_cte: bool
     location: int = -1
+    levels_up: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class WorkTable:
+    """The reference of a recursive query to itself."""
+
+    name: str
+    alias: str
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class TableFunction:
+    """A function in FROM."""
+
+    call: Call
+    alias: str
+    columns: tuple[str, ...]
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class JoinedTable:
+    """Joins in parentheses. An `alias` hides the names of the tables inside."""
+
+    source: "FromItem"
+    joins: tuple["Join", ...]
+    alias: str = ""
+    columns: tuple[str, ...] = ()
+    location: int = -1
+
+
+FromItem = TableName | DerivedTable | WorkTable | TableFunction | JoinedTable
 
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """A join with the preceding FROM items, on either `condition` or the `using` columns."""
+    """A join with the preceding FROM items, on `condition`, on the `using` columns or on all common ones."""
 
-    kind: str  # "inner", "left" or "right"
-    table: TableName | DerivedTable
+    kind: str  # "inner", "left", "right" or "full"
+    table: FromItem
     condition: Any | None
     using: tuple[Column, ...] = ()
+    natural: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +231,7 @@ class Select:
     """A single SELECT."""
 
     outputs: tuple[SelectItem, ...]
-    source: TableName | DerivedTable | None
+    source: FromItem | None
     joins: tuple[Join, ...] = ()
     where: Any | None = None
     group_by: tuple[Any, ...] = ()
@@ -157,6 +240,8 @@ class Select:
     limit: Any | None = None
     offset: Any | None = None
     distinct: bool = False
+    distinct_on: tuple[Any, ...] = ()
+    windows: tuple[tuple[str, Window], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,7 +268,22 @@ class SetOperation:
     location: int = -1
 
 
-Query = Select | Values | SetOperation
+@dataclass(frozen=True, slots=True)
+class RecursiveQuery:
+    """A recursive WITH query: the union of `anchor` and of `steps`, each of which reads the latest rows."""
+
+    name: str
+    columns: tuple[str, ...]
+    anchor: "Query"
+    steps: tuple["Query", ...]
+    all: bool
+    order_by: tuple[OrderByItem, ...] = ()
+    limit: Any | None = None
+    offset: Any | None = None
+    location: int = -1
+
+
+Query = Select | Values | SetOperation | RecursiveQuery
 
 
 @dataclass(frozen=True, slots=True)

@@ -73,7 +73,11 @@ class Argosy(Dialect):
         HEX_STRINGS: list[Any] = [("x'", "'"), ("X'", "'")]  # noqa: RUF012
         # sqlglot would treat everything after a command keyword as one string.
         COMMANDS: set[TokenType] = set()  # noqa: RUF012
-        KEYWORDS: dict[str, TokenType] = {**tokens.Tokenizer.KEYWORDS, "INT8": TokenType.BIGINT}  # noqa: RUF012
+        KEYWORDS: dict[str, TokenType] = {  # noqa: RUF012
+            **tokens.Tokenizer.KEYWORDS,
+            "GROUPS": TokenType.ROWS,  # sqlglot would take it for the name of a window.
+            "INT8": TokenType.BIGINT,
+        }
 
     class Parser(parser.Parser):  # noqa: D106
         FUNCTIONS: dict[str, Any] = {}  # noqa: RUF012

@@ -10,9 +10,9 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX, QUERY_DEPTH_MAX
+from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.expression import (
-    ExpressionParser,
     check_args,
     exp,
     location_of,
@@ -21,6 +21,8 @@ from argosy.sql.parser.expression import (
     parse_table_name,
     unsupported,
 )
+from argosy.sql.parser.query.expressions import QueryExpressionParser
+from argosy.sql.parser.query.recursion import recursive_query
 
 SET_OPERATORS: dict[type, str] = {exp.Union: "union", exp.Intersect: "intersect", exp.Except: "except"}
 TRAILING_CLAUSES = ("order", "limit", "offset")
@@ -28,22 +30,33 @@ TRAILING_CLAUSES = ("order", "limit", "offset")
 
 @dataclass(frozen=True, slots=True)
 class Cte:
-    """A WITH query and the cost of one use of it: its query count, query depth and expression size."""
+    """A WITH query and the cost of one use of it: its query count, query depth and expression size.
+
+    `level` is the number of expression subqueries around its definition.
+    """
 
     query: ast.Query
     columns: tuple[str, ...]
     query_count: int
     depth: int
     expression_size: tuple[int, int]
+    level: int
+
+
+@dataclass(slots=True)
+class RecursiveName:
+    """The name of a query of WITH RECURSIVE inside its own definition."""
+
+    uses: int = 0
 
 
 class QueryParser:
     """A converter for the queries of one statement. `expressions` converts the expressions in them."""
 
     def __init__(self) -> None:
-        self.expressions = ExpressionParser(self.parse)
-        self._ctes: dict[str, Cte] = {}
-        self._count = self._depth = self._max_depth = 0
+        self.expressions = QueryExpressionParser(self._parse_subquery)
+        self._ctes: dict[str, Cte | RecursiveName] = {}
+        self._count = self._depth = self._max_depth = self._level = 0
 
     # -- queries ------------------------------------------------------------------------------------------------------
 
@@ -56,6 +69,13 @@ class QueryParser:
                 return self._parse_node(parsed)
         finally:
             self._depth -= 1
+
+    def _parse_subquery(self, parsed: Any) -> ast.Query:
+        self._level += 1
+        try:
+            return self.parse(parsed)
+        finally:
+            self._level -= 1
 
     def _count_queries(self, count: int, depth: int, location: int) -> None:
         """Count `count` more queries, nested `depth` deep. Raises 54000 or 54001 if that exceeds a limit."""
@@ -123,9 +143,13 @@ class QueryParser:
         return ast.SetOperation(operator, not distinct, operands, *self._trailing_clauses(parsed), location_of(parsed))
 
     def _trailing_clauses(self, parsed: Any) -> tuple[tuple[ast.OrderByItem, ...], Any | None, Any | None]:
+        order_by, limit = self.expressions.parse_order_by(parsed.args.get("order")), parsed.args.get("limit")
+        if isinstance(limit, exp.Fetch):  # It follows OFFSET, which matters for the numbers of parameters.
+            offset = self._limit_or_offset(parsed.args.get("offset"), "OFFSET")
+            return order_by, self._fetch(limit), offset
         return (
-            self._order_by(parsed.args.get("order")),
-            self._limit_or_offset(parsed.args.get("limit"), "LIMIT"),
+            order_by,
+            self._limit_or_offset(limit, "LIMIT"),
             self._limit_or_offset(parsed.args.get("offset"), "OFFSET"),
         )
 
@@ -138,26 +162,28 @@ class QueryParser:
         with_clause = parsed.args.get("with_")
         if with_clause is not None:
             self._ctes = dict(outer_ctes)
-            if with_clause.args.get("recursive"):
-                raise unsupported(with_clause, "WITH RECURSIVE")
-            check_args(with_clause, "WITH", "expressions")
+            check_args(with_clause, "WITH", "expressions", "recursive")
             names: set[str] = set()
             for each in with_clause.expressions:
                 name = parse_identifier(each.args["alias"].this)
                 if name in names:
                     raise SqlError("42701", f"WITH query name {name} is used more than once", location_of(each))
                 names.add(name)
-                self._ctes[name] = self._define_cte(each)
+                if with_clause.args.get("recursive"):
+                    self._ctes[name] = RecursiveName()
+                self._ctes[name] = self._define_cte(
+                    each, self._ctes[name] if with_clause.args.get("recursive") else None
+                )
         try:
             yield
         finally:
             self._ctes = outer_ctes
 
-    def _define_cte(self, parsed: Any) -> Cte:
-        check_args(parsed, "WITH", "this", "alias")
+    def _define_cte(self, parsed: Any, own_name: object) -> Cte:
+        check_args(parsed, "WITH", "this", "alias", "materialized")
         if not isinstance(parsed.this, exp.Query | exp.Values):
             raise unsupported(parsed, f"{node_name(parsed.this)} in WITH")
-        _, columns = _parse_alias(parsed)
+        name, columns = _parse_alias(parsed)
         before, max_depth = self._count, self._max_depth
         self._max_depth = self._depth
         with self.expressions.measure() as size:
@@ -165,37 +191,46 @@ class QueryParser:
             cost = size()
         depth, self._max_depth = self._max_depth - self._depth, max(max_depth, self._max_depth)
         count, self._count = self._count - before, before  # A WITH query counts only where it is used.
-        return Cte(query, columns, count, depth, cost)
+        if isinstance(own_name, RecursiveName) and own_name.uses:
+            query = recursive_query(name, columns, query, own_name.uses, location_of(parsed))
+        return Cte(query, columns, count, depth, cost, self._level)
 
     def _expand_cte(self, cte: Cte, alias: str, location: int) -> ast.DerivedTable:
         self._count_queries(cte.query_count, cte.depth, location)
         self.expressions.count_reuse(cte.expression_size, location)
-        return ast.DerivedTable(cte.query, alias, cte.columns, True, location)
+        return ast.DerivedTable(cte.query, alias, cte.columns, True, location, self._level - cte.level)
 
     # -- SELECT -------------------------------------------------------------------------------------------------------
 
     def _select(self, parsed: Any) -> ast.Select:
-        clauses = ("expressions", "from_", "joins", "where", "group", "having", "distinct", "with_")
+        clauses = ("expressions", "from_", "joins", "where", "group", "having", "distinct", "windows", "with_")
         check_args(parsed, "SELECT", *clauses, *TRAILING_CLAUSES)
         distinct = parsed.args.get("distinct")
-        if distinct is not None:
-            check_args(distinct, "DISTINCT")
+        distinct_on = () if distinct is None else self._distinct_on(distinct)
         source = parsed.args.get("from_")
         joins = parsed.args.get("joins") or ()
-        if len(joins) > JOINS_MAX:
-            raise SqlError("54000", f"query has more than {JOINS_MAX} joins", location_of(joins[JOINS_MAX]))
         if not parsed.expressions:
             raise SqlError("42601", "SELECT requires at least one output column", location_of(parsed))
         expressions = self.expressions
         outputs = self.parse_select_list(parsed.expressions)
         first = None if source is None else self._from_item(source.this)
-        joined = tuple(self._join(each) for each in joins)
+        joined = self._joins(joins)
         where = expressions.parse_optional(parsed.args.get("where"))
         group = self._group_by(parsed.args.get("group"))
         having = expressions.parse_optional(parsed.args.get("having"))
-        return ast.Select(
-            outputs, first, joined, where, group, having, *self._trailing_clauses(parsed), distinct is not None
+        windows = tuple(
+            (parse_identifier(each.this), expressions.parse_window(each)) for each in parsed.args.get("windows") or ()
         )
+        trailing, is_distinct = self._trailing_clauses(parsed), distinct is not None and not distinct_on
+        return ast.Select(outputs, first, joined, where, group, having, *trailing, is_distinct, distinct_on, windows)
+
+    def _distinct_on(self, parsed: Any) -> tuple[Any, ...]:
+        check_args(parsed, "DISTINCT", "on")
+        on = parsed.args.get("on")
+        keys = () if on is None else on.expressions if isinstance(on, exp.Tuple) else (on,)
+        if on is not None and not keys:
+            raise SqlError("42601", "DISTINCT ON requires at least one expression", location_of(parsed.parent))
+        return tuple(self.expressions.parse(each) for each in keys)
 
     def parse_select_list(self, parsed: Any) -> tuple[ast.SelectItem, ...]:
         """Convert a select list or a RETURNING list."""
@@ -210,17 +245,47 @@ class QueryParser:
             return ast.SelectItem(self.expressions.parse(parsed.this), parse_identifier(parsed.args["alias"]))
         return ast.SelectItem(self.expressions.parse(parsed), "")
 
-    def _from_item(self, parsed: Any) -> ast.TableName | ast.DerivedTable:
-        """Convert an item of FROM: a table, a WITH name or a subquery."""
+    def _from_item(self, parsed: Any) -> ast.FromItem:
+        """Convert an item of FROM. Inside parentheses, sqlglot attaches the following joins to the first item."""
+        joins = parsed.args.pop("joins", None)
+        item = self._single_item(parsed)
+        return ast.JoinedTable(item, self._joins(joins), location=item.location) if joins else item
+
+    def _named_item(self, parsed: Any) -> ast.FromItem:
+        """Convert a table or a WITH name."""
+        _, columns = _parse_alias(parsed)
+        if columns:
+            parsed.args["alias"].set("columns", None)
+        table = parse_table_name(parsed)
+        item: ast.FromItem = table
+        cte = None if parsed.args.get("db") else self._ctes.get(table.name)
+        if isinstance(cte, RecursiveName):
+            cte.uses += 1
+            item = ast.WorkTable(table.name, table.alias, table.location)
+        elif cte is not None:
+            item = self._expand_cte(cte, table.alias, table.location)
+        return ast.JoinedTable(item, (), table.alias, columns, table.location) if columns else item
+
+    def _table_function(self, parsed: Any) -> ast.TableFunction:
+        check_args(parsed, "a function in FROM", "this", "alias", "db" if parsed.db.lower() == "pg_catalog" else "")
+        call, (alias, columns) = self.expressions.parse(parsed.this), _parse_alias(parsed)
+        if not isinstance(call, ast.Call):
+            raise unsupported(parsed, f"{node_name(parsed.this)} in FROM")
+        return ast.TableFunction(call, alias or call.name, columns, location_of(parsed))
+
+    def _single_item(self, parsed: Any) -> ast.FromItem:
+        if isinstance(parsed, exp.Table) and isinstance(parsed.this, exp.Values):
+            check_args(parsed, "VALUES", "this", "alias")
+            parsed.this.set("alias", parsed.args.get("alias"))
+            parsed = parsed.this
         if isinstance(parsed, exp.Table):
-            table = parse_table_name(parsed)
-            cte = self._ctes.get(table.name)
-            return table if cte is None else self._expand_cte(cte, table.alias, table.location)
+            return self._table_function(parsed) if isinstance(parsed.this, exp.Anonymous) else self._named_item(parsed)
         if not isinstance(parsed, exp.Subquery | exp.Values):
             raise unsupported(parsed, f"{node_name(parsed)} in FROM")
-        if isinstance(parsed.this, exp.Table):
-            raise unsupported(parsed, "a parenthesized join")
         location = location_of(parsed)
+        if _is_bracketed_join(parsed):
+            check_args(parsed, "a parenthesized join", "this", "alias")
+            return ast.JoinedTable(self._from_item(parsed.this), (), *_parse_alias(parsed), location)
         alias, columns = _parse_alias(parsed)
         if isinstance(parsed, exp.Values):
             check_args(parsed, "VALUES", "expressions", "alias")
@@ -231,23 +296,29 @@ class QueryParser:
             query = self.parse(parsed.this)
         return ast.DerivedTable(query, alias or f"query {self._count}", columns, False, location)
 
+    def _joins(self, parsed: Any) -> tuple[ast.Join, ...]:
+        if len(parsed) > JOINS_MAX:
+            raise SqlError("54000", f"query has more than {JOINS_MAX} joins", location_of(parsed[JOINS_MAX]))
+        return tuple(self._join(each) for each in parsed)
+
     def _join(self, parsed: Any) -> ast.Join:
-        check_args(parsed, "JOIN", "this", "side", "kind", "on", "using")
+        natural = parsed.method.upper() == "NATURAL"
+        check_args(parsed, "JOIN", "this", "side", "kind", "on", "using", "method" if natural else "")
         side, kind = (parsed.side or "").upper(), (parsed.kind or "").upper()
-        if side not in ("", "LEFT", "RIGHT") or kind not in ("", "INNER", "OUTER", "CROSS"):
+        if kind not in ("", "INNER", "OUTER", "CROSS"):
             raise unsupported(parsed, f"{side} {kind} JOIN".replace("  ", " ").strip())
         condition = parsed.args.get("on")
         using = tuple(
             ast.Column("", parse_identifier(each.this if isinstance(each, exp.Column) else each), location_of(each))
             for each in parsed.args.get("using") or ()
         )
-        if side == "RIGHT" and using:
-            raise unsupported(parsed, "RIGHT JOIN with USING")
-        if (side or "using" in parsed.args) and condition is None and not using:
+        if natural and (using or condition is not None):
+            raise SqlError("42601", "a NATURAL JOIN cannot have ON or USING", location_of(parsed))
+        if (side or "using" in parsed.args) and condition is None and not using and not natural:
             raise SqlError("42601", f"{side} JOIN requires ON or USING".strip(), location_of(parsed))
         table = self._from_item(parsed.this)
         on_condition = None if condition is None else self.expressions.parse(condition)
-        return ast.Join(side.lower() or "inner", table, on_condition, using)
+        return ast.Join(side.lower() or "inner", table, on_condition, using, natural)
 
     def _group_by(self, parsed: Any) -> tuple[Any, ...]:
         if parsed is None:
@@ -255,16 +326,13 @@ class QueryParser:
         check_args(parsed, "GROUP BY", "expressions")
         return tuple(self.expressions.parse(each) for each in parsed.expressions)
 
-    def _order_by(self, parsed: Any) -> tuple[ast.OrderByItem, ...]:
-        if parsed is None:
-            return ()
-        check_args(parsed, "ORDER BY", "expressions")
-        items = []
-        for each in parsed.expressions:
-            check_args(each, "ORDER BY", "this", "desc", "nulls_first")
-            expression = self.expressions.parse(each.this)
-            items.append(ast.OrderByItem(expression, bool(each.args.get("desc")), bool(each.args["nulls_first"])))
-        return tuple(items)
+    def _fetch(self, parsed: Any) -> Any:
+        """Convert FETCH FIRST to the limit."""
+        check_args(parsed, "FETCH", "direction", "count", "limit_options")
+        if (options := parsed.args.get("limit_options")) is not None:
+            check_args(options, "FETCH", "rows")
+        count = parsed.args.get("count")
+        return ast.Constant(1, Type.INTEGER) if count is None else self.expressions.parse(count)
 
     def _limit_or_offset(self, parsed: Any, name: str) -> Any | None:
         if parsed is None:
@@ -272,7 +340,17 @@ class QueryParser:
         if not isinstance(parsed, exp.Limit | exp.Offset):
             raise unsupported(parsed, node_name(parsed))
         check_args(parsed, name, "expression")
-        return self.expressions.parse(parsed.expression)
+        count = parsed.expression
+        is_all = name == "LIMIT" and isinstance(count, exp.Column) and count.sql().upper() == "ALL"
+        return None if is_all else self.expressions.parse(count)
+
+
+def _is_bracketed_join(parsed: Any) -> bool:
+    """Return whether parentheses in FROM hold items of FROM, as opposed to a query."""
+    inner = parsed.this if isinstance(parsed, exp.Subquery) else None
+    if isinstance(inner, exp.Subquery):
+        return bool(inner.args.get("alias") or inner.args.get("joins")) or _is_bracketed_join(inner)
+    return isinstance(inner, exp.Table)
 
 
 def _parse_alias(parsed: Any) -> tuple[str, tuple[str, ...]]:

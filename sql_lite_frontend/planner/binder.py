@@ -144,6 +144,9 @@ class Binder:
                 return nodes.Parameter(position, *self._param_types[position])
             case ast.Cast():
                 return explicit_cast(self.bind(node.argument), node)
+            case ast.WindowCall():
+                message = "a window function is only allowed in SELECT and ORDER BY, and cannot be nested"
+                raise SqlError("42P20", message, node.location, "compute it in a subquery or a WITH query")
             case ast.Star():
                 raise SqlError("42601", "* cannot be used as a value", node.location)
         assert isinstance(node, ast.Call), f"unknown expression node: {node!r}"

@@ -5,8 +5,8 @@ where they consume the rows of their source. The optimizer rewrites the tree, an
 operators.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from argosy.sql.base.types import Type
@@ -166,6 +166,7 @@ class Scan:
 
     `limit_hint` estimates how many rows are needed, and sets the size of the first page. `original_condition` is the
     condition before part of it was turned into `span`. `index_expressions` holds the expressions of the index.
+    `table_rows` is the estimated size of the table, or 0 if the plan does not depend on it.
     """
 
     table: Table
@@ -178,6 +179,7 @@ class Scan:
     limit_hint: Expression | None = None
     original_condition: Expression | None = None
     index_expressions: tuple[Expression, ...] = ()
+    table_rows: int = 0
 
     def key_expression(self, position: int) -> Expression:
         """Return the field or expression at one of `index.entry_columns`. No field may have been pruned yet."""
@@ -247,7 +249,7 @@ def with_filter(source: Any, condition: Expression | None) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """A join. If `outer` is true, left rows without a match are padded with NULLs.
+    """A join. If `outer` is true, left rows without a match are padded with NULLs. With `full`, so are right rows.
 
     A pair of rows matches if `left_keys` equal `right_keys` and `condition` holds. If `lookup` is true, the right side
     is a scan of an index that starts with the right keys, and its rows are fetched on demand. Otherwise the right side
@@ -266,11 +268,11 @@ class Join:
     lookup: bool = False
     right_lookup: Scan | None = None
     left_lookup: Scan | None = None
+    full: bool = False
+    fields: tuple[Field, ...] = field(init=False, compare=False)  # those of the left side, then those of the right side
 
-    @property
-    def fields(self) -> tuple[Field, ...]:
-        """The output fields: those of the left side, then those of the right side."""
-        return (*self.left.fields, *self.right.fields)
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "fields", (*self.left.fields, *self.right.fields))
 
 
 @dataclass(frozen=True, slots=True)
@@ -395,6 +397,99 @@ class Limit(PassThrough):
     offset: Expression | None
 
 
+@dataclass(frozen=True, slots=True)
+class DistinctOn(PassThrough):
+    """The first of each run of source rows with equal `keys`."""
+
+    source: Any
+    keys: tuple[Field, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class FrameBound:
+    """A bound of a window frame, as in `ast.FrameBound`.
+
+    For ROWS and GROUPS, `offset` holds the offset. For RANGE it holds the row's sort key plus or minus the offset, and
+    `key` holds the sort key in a type that compares with that.
+    """
+
+    direction: int
+    offset: Field | None = None
+    key: Field | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Frame:
+    """A window frame, as in `ast.Frame`."""
+
+    unit: str
+    start: FrameBound
+    end: FrameBound
+    exclude: str
+
+
+@dataclass(frozen=True, slots=True)
+class WindowCall:
+    """A call of a window function with `arguments`, or of `aggregate`."""
+
+    name: str
+    arguments: tuple[Field, ...]
+    frame: Frame
+    aggregate: Aggregate | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Window:
+    """Window calls, whose `results` are appended to each row. The source is sorted by `partition`, then by `order`."""
+
+    source: Any
+    partition: tuple[Field, ...]
+    order: tuple[SortKey, ...]
+    calls: tuple[WindowCall, ...]
+    results: tuple[Field, ...]
+
+    @property
+    def fields(self) -> tuple[Field, ...]:
+        """The output fields: those of the source, then the results."""
+        return (*self.source.fields, *self.results)
+
+
+@dataclass(frozen=True, slots=True)
+class Recursive:
+    """A recursive query: the rows of `left`, then those of `right` for the latest rows, until there are no more.
+
+    The latest rows are the parameter at `position`. Without `all`, a row that has appeared before is dropped.
+    """
+
+    name: str
+    all: bool
+    left: Any
+    right: Any
+    position: int
+    fields: tuple[Field, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class WorkTable:
+    """The latest rows of the enclosing recursive query."""
+
+    name: str
+    position: int
+    fields: tuple[Field, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Series:
+    """The values from `start` to `stop`. `successor` computes the next from `successor_fields`: a value and `step`."""
+
+    fields: tuple[Field, ...]
+    start: Expression
+    stop: Expression
+    step: Expression
+    successor: Expression
+    successor_fields: tuple[Field, Field]
+
+
 CHILD_ATTRIBUTES = ("source", "left", "right", "query")  # the attributes that hold child nodes
 
 
@@ -403,12 +498,28 @@ def children(node: Any) -> list[Any]:
     return [getattr(node, name) for name in CHILD_ATTRIBUTES if hasattr(node, name)]
 
 
+def walk(node: Any) -> Iterator[Any]:
+    """Yield `node` and all nodes below it."""
+    stack = [node]
+    while stack:
+        yield (node := stack.pop())
+        stack += children(node)
+
+
+def reads_work_table(node: Any) -> bool:
+    """Return whether the rows of `node` differ between the iterations of the enclosing recursive query."""
+    if isinstance(node, WorkTable | Recursive):
+        return isinstance(node, WorkTable) or reads_work_table(node.left)
+    return any(map(reads_work_table, children(node)))
+
+
 @dataclass(frozen=True, slots=True)
 class PreparedPlan:
     """An optimized plan, with the names of its result columns.
 
     `init_plans` are evaluated first. `extra_params` is the number of internal parameters that follow the caller's.
     `environment` is the position of the one that holds the `Environment`, if the plan reads the clock or is random.
+    `table_sizes` holds the estimated numbers of rows for which the plan was chosen.
     """
 
     root: Any
@@ -416,6 +527,7 @@ class PreparedPlan:
     init_plans: tuple[InitPlan, ...]
     extra_params: int
     environment: int | None = None
+    table_sizes: tuple[tuple[Table, int], ...] = ()
 
     @property
     def is_write(self) -> bool:

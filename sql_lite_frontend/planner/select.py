@@ -1,5 +1,6 @@
 """Planning of queries. The plan is a direct translation of the clauses, which the optimizer improves afterwards."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -9,14 +10,15 @@ from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
-    Scope,
     replace_with_fields,
 )
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.from_clause import FromPlanner
+from argosy.sql.planner.query.generators import plan_recursive
 from argosy.sql.planner.query.outputs import expand_stars, finish_query, output_field, output_names, resolve_ordinal
 from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan
+from argosy.sql.planner.query.windows import WindowPlanner
+from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
 
 
 def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope | None) -> QueryPlan:
@@ -24,6 +26,8 @@ def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope |
     match query:
         case ast.Select():
             return SelectPlanner(context, query, outer_scope).build()
+        case ast.RecursiveQuery():
+            return plan_recursive(context, query, outer_scope)
         case ast.Values():
             return plan_values(context, query, outer_scope)
     return plan_set_operation(context, query, lambda part: plan_query(context, part, outer_scope))
@@ -36,11 +40,14 @@ class SelectPlanner:
         self._context = context
         self._select = select
         self._outer_scope = outer_scope
-        self._scope = Scope(None if outer_scope is None else outer_scope.resolve)
+        self._scope = QueryScope(outer_scope)
         self._scope.output_aliases = {each.alias for each in select.outputs}
         self._row_binder = ClauseBinder(context, self._scope)
         aggregate_binder = AggregateBinder(self._row_binder, outer_scope)
-        self._group_binder = ClauseBinder(context, self._scope, aggregate_binder.bind)
+        self._group_binder = ClauseBinder(
+            context, self._scope, lambda node: self._windows.bind(node) or aggregate_binder.bind(node)
+        )
+        self._windows: WindowPlanner = WindowPlanner(context, select.windows, self._group_binder.bind)
         self._aggregates = aggregate_binder.aggregates
         self._group_keys: dict[Expression, Field] = {}
         self._from = FromPlanner(context, self._scope, outer_scope)
@@ -54,7 +61,6 @@ class SelectPlanner:
             condition = self._row_binder.bind_condition(select.where)
             source = plan.Filter(self._row_binder.attach_applies(source), condition)
         outputs = expand_stars(select.outputs, self._scope)
-        grouped = bool(select.group_by)
         for node in select.group_by:
             key = self._row_binder.bind(
                 node if self._is_input_column(node) else self._resolve_output_ref(node, outputs)
@@ -62,31 +68,39 @@ class SelectPlanner:
             self._group_keys.setdefault(key, output_field(key, "key"))
         self._group_binder.bound_subqueries |= self._row_binder.bound_subqueries
         expressions = [self._group_binder.bind(each.expression) for each in outputs]
-        having = (
-            None
-            if select.having is None
-            else (self._group_binder.bind_condition(select.having), select.having.location)
-        )
-        order = [
-            self._group_binder.bind(self._resolve_output_ref(each.expression, outputs)) for each in select.order_by
-        ]
-        if grouped or self._aggregates or having is not None:
-            self._add_dependent_keys(*expressions, *order, having and having[0])
-            source = self._group_by(self._row_binder.attach_applies(source))
-            expressions = [
-                self._rebind_to_groups(each, node.expression.location)
-                for each, node in zip(expressions, outputs, strict=True)
-            ]
-            order = [
-                self._rebind_to_groups(each, node.expression.location)
-                for each, node in zip(order, select.order_by, strict=True)
-            ]
-            source = self._group_binder.attach_applies(source)
-            if having is not None:
-                source = plan.Filter(source, self._rebind_to_groups(*having))
-        source = self._group_binder.attach_applies(source)
-        names = output_names(outputs)
-        return finish_query(source, expressions, names, order, select, self._row_binder)
+        select, order, distinct_keys = self._bind_order(outputs)
+        self._windows.allowed = False
+        having = None if select.having is None else self._group_binder.bind_condition(select.having)
+        if not (select.group_by or self._aggregates or having is not None):
+            source = self._windows.attach(self._group_binder.attach_applies(source), lambda each: each)
+        else:
+            self._add_dependent_keys(*expressions, *order, having, *self._windows.inputs)
+            source = self._group_binder.attach_applies(self._group_by(self._row_binder.attach_applies(source)))
+            expressions = self._rebind_items(expressions, outputs)
+            order = self._rebind_items(order, select.order_by)
+            if having is not None and select.having is not None:
+                source = plan.Filter(source, self._rebind_to_groups(having, select.having.location))
+            source = self._windows.attach(source, lambda each: self._rebind_to_groups(each, -1))
+        return finish_query(source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys)
+
+    def _bind_order(self, outputs: list[ast.SelectItem]) -> tuple[ast.Select, list[Expression], int]:
+        """Return the query with a complete ORDER BY, its bound keys, and how many of them DISTINCT ON covers.
+
+        DISTINCT ON needs rows with equal keys to be adjacent, so the keys that ORDER BY omits are appended to it.
+        """
+        select, bind = self._select, self._group_binder.bind
+        order = [bind(self._resolve_output_ref(each.expression, outputs)) for each in select.order_by]
+        if not select.distinct_on:
+            return select, order, 0
+        keys = {bind(self._resolve_output_ref(each, outputs)): each for each in select.distinct_on}
+        missing = [each for each in keys if each not in order]
+        order += missing
+        count = next((position for position, each in enumerate(order) if each not in keys), len(order))
+        if len(set(order[:count])) < len(keys):
+            message = "ORDER BY must begin with the expressions of DISTINCT ON"
+            raise SqlError("42P10", message, select.distinct_on[0].location, "order by other keys in an outer query")
+        appended = (ast.OrderByItem(keys[each], False, True) for each in missing)
+        return replace(select, order_by=(*select.order_by, *appended)), order, count
 
     def _is_input_column(self, node: Any) -> bool:
         """Return whether `node` names a column of FROM, which in GROUP BY takes precedence over an output alias."""
@@ -129,10 +143,21 @@ class SelectPlanner:
             (*self._group_keys.values(), *self._aggregates.values()),
         )
 
+    def _rebind_items(self, expressions: list[Expression], items: Sequence[Any]) -> list[Expression]:
+        return [
+            self._rebind_to_groups(each, item.expression.location)
+            for each, item in zip(expressions, items, strict=True)
+        ]
+
     def _rebind_to_groups(self, expression: Expression, location: int) -> Expression:
         """Rewrite `expression` over the output of the GroupBy node. Raises 42803 if it uses an ungrouped column."""
         rebound = replace_with_fields(expression, self._group_keys)
-        group_fields = {*self._group_keys.values(), *self._aggregates.values(), *self._subquery_fields}
+        group_fields = {
+            *self._group_keys.values(),
+            *self._aggregates.values(),
+            *self._subquery_fields,
+            *self._windows.results,
+        }
         for each in nodes.referenced_fields(rebound):
             if each not in group_fields:
                 message = f"column {each} is neither in GROUP BY nor inside an aggregate function"

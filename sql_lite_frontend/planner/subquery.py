@@ -11,11 +11,13 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import NUMBER_TYPES, Type, TypeInfo
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
+from argosy.sql.expression.quantified import compare_any, row_in_subquery
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Binder, BindHook, Scope, coerce_number, unify_types
+from argosy.sql.planner.binder import Binder, BindHook, Scope
+from argosy.sql.planner.binding.coercion import coerce_operands
 from argosy.sql.storage.catalog import Table
 
 Tables = Mapping[str, Table | None]
@@ -34,6 +36,7 @@ class PlanContext:
     """The state for planning one statement: its tables, its parameters and its uncorrelated subqueries.
 
     `plan_query` plans a nested query. `init_plans` collects the uncorrelated subqueries in evaluation order.
+    `work_tables` has one entry for each recursive query whose recursive part is being planned.
     """
 
     tables: Tables
@@ -41,6 +44,7 @@ class PlanContext:
     param_positions: Mapping[str, int]
     plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
     init_plans: list[plan.InitPlan] = field(default_factory=list)
+    work_tables: list[plan.WorkTable] = field(default_factory=list)
     extra_params: int = 0
     environment_parameter: Parameter | None = None
     _subquery_count: int = 0
@@ -93,11 +97,47 @@ class OuterScope:
             self.inherited.add(expression.position)
         return expression
 
+    def beyond(self, levels: int) -> "OuterScope | None":
+        """Return the outer columns of a WITH query that was defined `levels` subqueries further out."""
+        if not levels:
+            return self
+        further = self._scope.outer if isinstance(self._scope, QueryScope) else None
+        further = None if further is None else further.beyond(levels - 1)
+        return None if further is None else _FurtherScope(self, further)
+
     def is_outer_ref(self, expression: Expression) -> bool:
         """Return whether `expression` is a reference to an outer column."""
         return isinstance(expression, Parameter) and (
             expression.position in self.inherited or expression in self.correlated.values()
         )
+
+
+class _FurtherScope(OuterScope):
+    """The columns of `further`, as seen from the subquery whose outer scope is `inner`."""
+
+    def __init__(self, inner: OuterScope, further: OuterScope) -> None:
+        self._inner, self._further = inner, further
+        self.correlated, self.inherited = inner.correlated, inner.inherited
+
+    def resolve(self, column: ast.Column) -> Expression | None:
+        """Resolve a column further out, which makes the subquery a correlated one."""
+        expression = self._further.resolve(column)
+        if isinstance(expression, Parameter):
+            self.inherited.add(expression.position)
+        return expression
+
+    def beyond(self, levels: int) -> OuterScope | None:
+        """Return the outer columns of a WITH query that was defined still further out."""
+        further = self._further.beyond(levels)
+        return None if further is None else _FurtherScope(self._inner, further)
+
+
+class QueryScope(Scope):
+    """The scope of a query that may be inside another."""
+
+    def __init__(self, outer: OuterScope | None) -> None:
+        super().__init__(None if outer is None else outer.resolve)
+        self.outer = outer
 
 
 class ClauseBinder:
@@ -140,8 +180,13 @@ class ClauseBinder:
     def _bind_subquery(self, node: ast.Subquery) -> Expression:
         outer_scope = OuterScope(self._context, self._scope)
         root = self._context.plan_query(self._context, node.query, outer_scope).root
-        if node.kind != "exists" and len(root.fields) != 1:
-            raise SqlError("42601", f"subquery must return one column, not {len(root.fields)}", node.location)
+        width = node.column[1] if node.column else len(node.test) if isinstance(node.test, tuple) else 1
+        if node.kind != "exists" and len(root.fields) != width:
+            expected = "one column" if width == 1 else f"{width} columns"
+            raise SqlError("42601", f"subquery must return {expected}, not {len(root.fields)}", node.location)
+        if node.column:
+            column = root.fields[node.column[0]]
+            root = plan.Project(root, (column,), (replace(column),))
         if node.kind == "exists":
             limited = plan.Limit(plan.Project(root, (), ()), Constant(1, Type.INTEGER), None)
             return _subquery_result(
@@ -152,9 +197,17 @@ class ClauseBinder:
             return _subquery_result(
                 self._register_subquery("scalar", limited, outer_scope, replace(root.fields[0], nullable=True))
             )
-        test, root = _coerce_in_operands(self.bind(node.test), root, node.location)
-        holder = self._register_subquery("in", root, outer_scope, Field("", Type.BOOLEAN, False))
-        return Operation("among", (test, holder), Type.BOOLEAN, test.nullable or root.fields[0].nullable)
+        operands = node.test if isinstance(node.test, tuple) else (node.test,)
+        tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node.location)
+        kind = "in rows" if width > 1 else node.kind
+        holder = self._register_subquery(kind, root, outer_scope, Field("", Type.BOOLEAN, False))
+        nullable = any(each.nullable for each in (*tests, *root.fields))
+        if kind == "in":
+            return Operation("among", (*tests, holder), Type.BOOLEAN, nullable)
+        if kind == "any":
+            arguments = (*tests, Constant(node.operator, Type.TEXT), holder)
+            return Operation("any", arguments, Type.BOOLEAN, nullable, compare_any, strict=False)
+        return Operation("row_among", (holder, *tests), Type.BOOLEAN, nullable, row_in_subquery, strict=False)
 
     def _register_subquery(self, kind: str, root: Any, outer_scope: OuterScope, value: Field) -> Field | Parameter:
         """Register a subquery and return the holder of its result: a field if it is correlated, or else a parameter."""
@@ -173,13 +226,11 @@ def _subquery_result(holder: Field | Parameter) -> Operation:
     return Operation("answer", (holder,), holder.type, holder.nullable, declared=holder.declared)
 
 
-def _coerce_in_operands(test: Expression, root: Any, location: int) -> tuple[Expression, Any]:
-    """Coerce the left operand of IN and the subquery's column to comparable types."""
-    (column,) = root.fields
-    if test.type in NUMBER_TYPES and column.type in NUMBER_TYPES:
-        test, cell = coerce_number(test, column), coerce_number(column, test)
-    else:
-        (test, cell), _ = unify_types((test, column), location, "IN")
-    if cell is not column:
-        root = plan.Project(root, (cell,), (Field(column.name, cell.type, cell.nullable),))
-    return test, root
+def _coerce_in_operands(tests: Sequence[Expression], root: Any, location: int) -> tuple[tuple[Expression, ...], Any]:
+    """Coerce the left operands of IN or ANY and the subquery's columns to comparable types."""
+    pairs = (coerce_operands("IN", *pair, location) for pair in zip(tests, root.fields, strict=True))
+    coerced, cells = zip(*pairs, strict=True)
+    if cells != root.fields:
+        fields = (Field(each.name, cell.type, cell.nullable) for each, cell in zip(root.fields, cells, strict=True))
+        root = plan.Project(root, cells, tuple(fields))
+    return coerced, root

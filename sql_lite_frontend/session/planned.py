@@ -18,7 +18,6 @@ from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Schema, SchemaCache
-from argosy.txn.client.transaction import KvTransaction
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete
 
@@ -33,9 +32,9 @@ def execute_planned(
     prefetch_key = None if last_plan is None else last_plan.first_key(params)
     schema = yield from schemas.current(transaction, prefetch_key)
     compiled: Executable | None = schema.plans.get(cache_key)
-    if compiled is None:
+    if compiled is None or (compiled.prepared.table_sizes and (yield from _is_outdated(compiled.prepared, state))):
         prepared = yield from prepare_statement(
-            parsed.statement, parsed.param_spec, schema, transaction, parameter_types(params)
+            parsed.statement, parsed.param_spec, schema, state, parameter_types(params)
         )
         compiled = schema.cache_plan(cache_key, compile_plan(prepared))
     if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
@@ -45,10 +44,11 @@ def execute_planned(
             first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
             column_types=compiled.column_types,
         )
-    execution = yield from compiled.start(transaction, params, state.environment)
+    execution = yield from compiled.start(transaction, params, state.environment, state.workspace)
     source = compiled.factory(execution)
     if compiled.writer is not None:
         write_result = yield from compiled.writer.execute(source, execution)
+        state.table_sizes.note_write(compiled.prepared.root.table, write_result.count)
         columns = compiled.prepared.columns
         return Result(
             columns, write_result.count, write_result.rows if columns else None, column_types=compiled.column_types
@@ -68,13 +68,14 @@ def execute_batches(
     for batch in batches:
         cache_key = (parsed.text, batch.param_types)
         compiled = schema.plans.get(cache_key)
-        if compiled is None:
+        if compiled is None or (yield from _is_outdated(compiled.prepared, state)):
             prepared = yield from prepare_statement(
-                parsed.statement, parsed.param_spec, schema, transaction, batch.param_types
+                parsed.statement, parsed.param_spec, schema, state, batch.param_types
             )
             compiled = schema.cache_plan(cache_key, compile_bulk_plan(prepared))
         assert compiled.writer is not None, "executemany requires a statement that writes"
         plans.append((compiled, compiled.writer))
+        state.table_sizes.note_write(compiled.prepared.root.table, len(batch.param_rows))
     if plans and plans[0][0].bulk_rows is not None:
         rows = (
             each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
@@ -98,7 +99,7 @@ def _execute_each(
                 ).count
             continue
         for params in batch.param_rows:
-            execution = yield from each.start(transaction, params, state.environment)
+            execution = yield from each.start(transaction, params, state.environment, state.workspace)
             count += (yield from writer.execute(each.factory(execution), execution)).count
     return count
 
@@ -112,11 +113,21 @@ def prepare_statement(
     statement: Any,
     param_spec: ParameterSpec,
     schema: Schema,
-    transaction: KvTransaction,
+    state: TransactionState,
     param_types: Sequence[TypeInfo],
 ) -> Coro[PreparedPlan]:
     """Load the tables of a statement and plan it. Raises SqlError."""
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
-    tables = yield from load_tables(statement, schema, transaction)
-    return prepare(statement, tables, param_types, param_spec.positions)
+    tables = yield from load_tables(statement, schema, state.transaction)
+    try:
+        prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+        if (yield from _is_outdated(prepared, state)):  # Only planning shows which sizes matter.
+            prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+    except RecursionError:
+        raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
+    return prepared
+
+
+def _is_outdated(prepared: PreparedPlan, state: TransactionState) -> Coro[bool]:
+    return state.table_sizes.have_changed(prepared.table_sizes, state.transaction)

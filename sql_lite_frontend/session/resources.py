@@ -6,10 +6,12 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.parser.parameters import CachedStatement, parameter_spec
 from argosy.sql.parser.parser import parse
 from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
+from argosy.sql.storage.table_sizes import TableSizes
 from argosy.txn.client.database import KvDatabase
 
 
@@ -17,13 +19,16 @@ class EngineResources:
     """The database, clocks and caches that the sessions of one engine share.
 
     `now` is the clock for EXPLAIN ANALYZE, in seconds. It defaults to the router's clock, which does not advance during
-    a step of the event loop. `sources` serves `now()` and `random()`; a simulation replaces it.
+    a step of the event loop. `sources` serves `now()` and `random()`; a simulation replaces it. `workspace` spills
+    to memory until the host replaces it with one that has real files.
     """
 
     def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
         self.now = now or router.now
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
         self.schemas = SchemaCache()
+        self.workspace = Workspace()
+        self.table_sizes = TableSizes(self.now)
         self.rng = router.rng
         self.sources = SYSTEM_SOURCES
         self._statement_cache = StatementCache()

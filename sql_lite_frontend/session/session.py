@@ -151,7 +151,10 @@ class Session:
         self.state = self._new_state(self.transaction, autocommit=False)
 
     def _new_state(self, transaction: KvTransaction, autocommit: bool = True) -> TransactionState:
-        return TransactionState(transaction, autocommit, self._engine.sources, self.session_state)
+        engine = self._engine
+        return TransactionState(
+            transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.table_sizes
+        )
 
     def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
         """Run `body` in the open transaction, or else in a transaction of its own."""

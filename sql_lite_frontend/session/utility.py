@@ -30,7 +30,7 @@ def execute_utility(
     match parsed.statement:
         case ast.Explain(statement, analyze):
             param_types = parameter_types(params or (None,) * parsed.param_spec.count)
-            prepared = yield from prepare_statement(statement, parsed.param_spec, schema, transaction, param_types)
+            prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types)
             explain = (
                 _explain_analyze(prepared, params, engine, state) if analyze else _explain(prepared, params, engine)
             )
@@ -73,7 +73,7 @@ def _explain_analyze(
     range_notes = yield from locate_scans(prepared, engine.database, params)
     profiler, started = Profiler(engine.now), engine.now()
     executable = compile_plan(prepared, profiler.instrument)
-    execution = yield from executable.start(state.transaction, params, state.environment)
+    execution = yield from executable.start(state.transaction, params, state.environment, state.workspace)
     source = executable.factory(execution)
     if executable.writer is None:
         count = yield from count_rows(source)

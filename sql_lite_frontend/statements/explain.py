@@ -110,6 +110,27 @@ def _format_node(node: Any) -> str:
             return f"insert {node.table.name}{_format_on_conflict(node)}{_format_returning(node)}"
         case plan.Update() | plan.Delete():
             return f"{type(node).__name__.lower()} {node.table.name}{_format_returning(node)}"
+    return _format_query_node(node)
+
+
+def _format_query_node(node: Any) -> str:
+    match node:
+        case plan.Window():
+            calls = (
+                _format_aggregate(each.aggregate) if each.aggregate else f"{each.name}({_comma_list(each.arguments)})"
+                for each in node.calls
+            )
+            partition = f" for each {_comma_list(node.partition)}" if node.partition else ""
+            order = f" by {_comma_list(map(_format_sort_key, node.order))}" if node.order else ""
+            return f"window{partition}{order}: {_comma_list(calls)}"
+        case plan.DistinctOn():
+            return f"distinct on {_comma_list(node.keys)}"
+        case plan.Recursive():
+            return f"recursive {node.name}: union{' all' if node.all else ''}"
+        case plan.WorkTable():
+            return f"latest rows of {node.name}"
+        case plan.Series():
+            return f"series from {node.start} to {node.stop} by {node.step}"
     return type(node).__name__.lower()
 
 
@@ -188,7 +209,8 @@ def _format_join(join: plan.Join) -> str:
         ("; if few on the right, left", join.left_lookup),
     )
     lookup_notes = [f"{label} by {_index_label(scan)}" for label, scan in alternatives if scan is not None]
-    return f"{method} {'left ' if join.outer else ''}join{on_clause}{where_clause}{''.join(lookup_notes)}"
+    side = "full " if join.full else "left " if join.outer else ""
+    return f"{method} {side}join{on_clause}{where_clause}{''.join(lookup_notes)}"
 
 
 def _index_label(scan: plan.Scan) -> str:

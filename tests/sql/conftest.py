@@ -23,6 +23,11 @@ BATCH_LIMITS = (
     ),
     ("argosy.sql.executor.aggregation", "BATCH_ROWS"),
     ("argosy.sql.executor.operators", "BATCH_ROWS"),
+    ("argosy.sql.executor.query.sort", "BATCH_ROWS", "SORT_RUN_ROWS"),
+    ("argosy.sql.executor.query.block_join", "BATCH_ROWS"),
+    ("argosy.sql.executor.query.recursion", "BATCH_ROWS"),
+    ("argosy.sql.executor.spill.spool", "BATCH_ROWS"),
+    ("argosy.sql.executor.window.operator", "BATCH_ROWS"),
     ("argosy.sql.statements.index", "BACKFILL_BATCH_ROWS"),
     ("argosy.sql.statements.table", "PURGE_BATCH_ROWS"),
 )

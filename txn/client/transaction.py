@@ -295,6 +295,7 @@ class KvTransaction:
         limit: SupportsIndex | None,
         reverse: object,
         versions: dict[bytes, int] | None,
+        tracked: bool = True,
     ) -> Coro[ScanPage]:
         """Fetch one page. `versions`, if given, receives the version of each key that is not in the write buffer."""
         state = self._state
@@ -324,7 +325,8 @@ class KvTransaction:
             del rows[limit:]
             resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
             first, last = (resume_key, last) if reverse else (first, resume_key)
-        state.record_span(first, last, len(reply.rows))
+        if tracked:
+            state.record_span(first, last, len(reply.rows))
         return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
 
     def _scan_versions(self, key: bytes, scan: ScanRequest, versions: dict[bytes, int]) -> Coro[ScanResponse]:
@@ -335,6 +337,10 @@ class KvTransaction:
             if row_key not in state.writes:
                 versions[row_key[1:]] = version
         return page
+
+    def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
+        """Fetch one page like `scan_page`, but leave it out of the read set. No result or write may depend on it."""
+        return self._scan_page(start, end, limit, reverse, None, tracked=False)
 
     def count(self, start: bytes = b"", end: bytes | None = None) -> Coro[int]:
         """Return the number of rows that a scan of [start, end) would return, and add the span to the read set.

@@ -1,6 +1,9 @@
 """The parts of a query, which sql_lite_frontend/planner/select.py puts together.
 
 from_clause.py      tables, subqueries and joins
+joins.py            the columns of outer joins, USING and NATURAL
+generators.py       recursive queries and generate_series
+windows.py          window functions
 aggregates.py       aggregate calls
 outputs.py          output columns, DISTINCT, ORDER BY and LIMIT
 set_operations.py   VALUES, UNION, INTERSECT and EXCEPT

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.base.limits import JOINS_MAX
 from argosy.sql.expression.nodes import Expression, Field, conjoin
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -12,7 +13,10 @@ from argosy.sql.planner.binder import (
     Scope,
     bind_comparison,
 )
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, Tables
+from argosy.sql.planner.query.generators import plan_table_function
+from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
+from argosy.sql.planner.query.outputs import apply_column_aliases
+from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope, Tables
 
 
 def table_scan(name: ast.TableName, tables: Tables, nullable: bool = False) -> plan.Scan:
@@ -30,93 +34,103 @@ class FromPlanner:
         self._context = context
         self._scope = scope
         self._outer_scope = outer_scope
-        self._binder = ClauseBinder(context, scope)
+        self._table_count = 0
         self.primary_keys: dict[str, tuple[int, ...]] = {}
 
     def build(self, first: Any | None, joins: Sequence[ast.Join]) -> Any:
         """Plan the items and add their columns to the scope. Without any item, the plan has one empty row."""
         if first is None:
             return plan.Values((), ((),))
-        source = self._from_item(first)
-        self._add_to_scope(first, source)
+        relation = self._joined(self._from_item(first), joins)
+        _add_to_scope(self._scope, relation)
+        return relation.root
+
+    def _joined(self, left: Relation, joins: Sequence[ast.Join]) -> Relation:
         for join in joins:
-            right = self._from_item(join.table, nullable=join.kind == "left")
-            if join.kind == "right":
-                source = self._make_nullable(source)
-            left_fields = list(self._scope.fields)
-            self._add_to_scope(join.table, right)
-            if join.condition is None:
-                condition = conjoin(*(self._using(each, left_fields, right) for each in join.using))
-            else:
-                condition = self._binder.bind_condition(join.condition)
-            source = self._join(source, right, join, condition)
-        return source
+            right = self._from_item(join.table, nullable=join.kind in ("left", "full"))
+            for name in set(left.tables).intersection(right.tables):
+                message = f"table name {name} appears more than once in FROM"
+                raise SqlError("42701", message, join.table.location, "give one of them an alias, as in t AS u")
+            left = self._join(make_nullable(left) if join.kind in ("right", "full") else left, right, join)
+        return left
 
-    def _join(self, left: Any, right: Any, join: ast.Join, condition: Expression | None) -> Any:
-        """Plan a join. A RIGHT JOIN becomes a LEFT JOIN with the sides swapped.
+    def _join(self, left: Relation, right: Relation, join: ast.Join) -> Relation:
+        joined = Relation(None, left.tables + right.tables, left.fields + right.fields, left.hidden | right.hidden)
+        scope, location = QueryScope(self._outer_scope), join.table.location
+        _add_to_scope(scope, joined)
+        scope.output_aliases = self._scope.output_aliases
+        binder, pairs = ClauseBinder(self._context, scope), common_columns(join, left, right)
+        if join.condition is None:
+            condition = conjoin(*(bind_comparison("=", *pair, location) for pair in pairs))
+        else:
+            condition = binder.bind_condition(join.condition)
+        root = _join_node(left.root, right.root, join, condition, binder)
+        return merge_columns(replace(joined, root=root), pairs, join.kind, location)
 
-        Correlated subqueries in ON are evaluated above an inner join. In an outer join they are evaluated on the
-        nullable side, so they can refer only to that side.
-        """
-        if join.kind == "right":
-            left, right = right, left
-        outer = join.kind != "inner"
-        if not self._binder.pending_applies:
-            return plan.Join(left, right, outer, condition)
-        if not outer:
-            return plan.with_filter(self._binder.attach_applies(plan.Join(left, right, False, None)), condition)
-        assert join.condition is not None, "a USING clause cannot contain subqueries"
-        if any(field not in right.fields for each in self._binder.pending_applies for field in each.arguments):
-            self._binder.reject_correlated(
-                f"ON of a {join.kind.upper()} JOIN if it refers to the preserved side", join.condition.location
-            )
-        return plan.Join(left, self._binder.attach_applies(right), True, condition)
-
-    def _from_item(self, item: ast.TableName | ast.DerivedTable, nullable: bool = False) -> Any:
-        """Plan a table or a subquery in FROM, applying its aliases."""
+    def _from_item(self, item: ast.FromItem, nullable: bool = False) -> Relation:
+        """Plan an item of FROM, applying its aliases."""
+        if isinstance(item, ast.JoinedTable):
+            inner = self._joined(self._from_item(item.source), item.joins)
+            if not item.alias:
+                return make_nullable(inner) if nullable else inner
+            for name in inner.tables:
+                self.primary_keys.pop(name, None)
+            return _aliased(inner.root, inner.visible, [each.name for each in inner.visible], item, nullable)
+        self._table_count += 1
+        if self._table_count > JOINS_MAX + 1:
+            raise SqlError("54000", f"query has more than {JOINS_MAX} joins", item.location)
         if isinstance(item, ast.TableName):
-            return table_scan(item, self._context.tables, nullable)
-        subquery = self._context.plan_query(self._context, item.query, None if item.is_cte else self._outer_scope)
-        if len(item.columns) > len(subquery.columns):
-            raise SqlError(
-                "42601",
-                f"too many column aliases: got {len(item.columns)}, but the query has {len(subquery.columns)}",
-                item.location,
-            )
-        names = item.columns + subquery.columns[len(item.columns) :]
-        fields = (
-            Field(name, each.type, nullable or each.nullable, item.alias, literal=each.literal)
-            for name, each in zip(names, subquery.root.fields, strict=True)
-        )
-        return plan.Project(subquery.root, tuple(subquery.root.fields), tuple(fields))
+            scan = table_scan(item, self._context.tables, nullable)
+            self.primary_keys[item.alias] = scan.table.primary_key
+            return Relation(scan, (item.alias,), scan.fields)
+        if isinstance(item, ast.WorkTable):
+            table = next(each for each in reversed(self._context.work_tables) if each.name == item.name)
+            fields = tuple(replace(each, table=item.alias) for each in table.fields)
+            return Relation(replace(table, fields=fields), (item.alias,), fields)
+        query = self._query(item)
+        return _aliased(query.root, query.root.fields, query.columns, item, nullable)
 
-    def _add_to_scope(self, name: ast.TableName | ast.DerivedTable, scan: Any) -> None:
-        if name.alias in self._scope.tables:
-            raise SqlError(
-                "42701",
-                f"table name {name.alias} appears more than once in FROM",
-                name.location,
-                "give one of them an alias, as in t AS u",
-            )
-        self._scope.add_table(name.alias, scan.fields)
-        if isinstance(scan, plan.Scan):
-            self.primary_keys[name.alias] = scan.table.primary_key
+    def _query(self, item: ast.DerivedTable | ast.TableFunction) -> QueryPlan:
+        outer_scope = self._outer_scope
+        if isinstance(item, ast.TableFunction):
+            return plan_table_function(self._context, item, outer_scope)
+        if item.is_cte and outer_scope is not None:
+            outer_scope = None if item.levels_up is None else outer_scope.beyond(item.levels_up)
+        return self._context.plan_query(self._context, item.query, outer_scope)
 
-    def _make_nullable(self, source: Any) -> Any:
-        """Make the fields of the left side of a RIGHT JOIN nullable, in both the plan and the scope."""
-        nullable_fields = {each: replace(each, nullable=True) for each in source.fields}
-        self._scope.fields = [nullable_fields[each] for each in self._scope.fields]
-        self._scope.hidden = {nullable_fields[each] for each in self._scope.hidden}
-        return plan.Project(source, tuple(nullable_fields), tuple(nullable_fields.values()))
 
-    def _using(self, column: ast.Column, left_fields: list[Field], right: Any) -> Expression:
-        left_matches = [each for each in left_fields if each.name == column.name and each not in self._scope.hidden]
-        right_matches = [each for each in right.fields if each.name == column.name]
-        if len(left_matches) != 1 or len(right_matches) != 1:
-            raise SqlError(
-                "42703",
-                f"USING column {column.name} must appear exactly once on each side of the join",
-                column.location,
-            )
-        self._scope.hidden.add(right_matches[0])
-        return bind_comparison("=", left_matches[0], right_matches[0], column.location)
+def _add_to_scope(scope: Scope, relation: Relation) -> None:
+    scope.tables += relation.tables
+    scope.fields += relation.fields
+    scope.hidden |= relation.hidden
+
+
+def _aliased(root: Any, columns: Sequence[Field], names: Sequence[str], item: Any, nullable: bool) -> Relation:
+    """Return `columns` of `root` as a table with the alias and the column aliases of `item`."""
+    fields = tuple(
+        Field(name, each.type, nullable or each.nullable, item.alias, literal=each.literal, declared=each.declared)
+        for name, each in zip(apply_column_aliases(item.columns, tuple(names), item.location), columns, strict=True)
+    )
+    return Relation(plan.Project(root, tuple(columns), fields), (item.alias,), fields)
+
+
+def _join_node(left: Any, right: Any, join: ast.Join, condition: Expression | None, binder: ClauseBinder) -> Any:
+    """Return the plan of a join. A RIGHT JOIN becomes a LEFT JOIN with the sides swapped.
+
+    Correlated subqueries in ON are evaluated above an inner join. In an outer join each is evaluated on one side, so it
+    can refer only to that side.
+    """
+    if join.kind == "right":
+        left, right = right, left
+    if join.kind == "inner" and binder.pending_applies:
+        return plan.with_filter(binder.attach_applies(plan.Join(left, right, False, None)), condition)
+    for apply in binder.pending_applies:
+        if all(each in right.fields for each in apply.arguments):
+            right = replace(apply, source=right)
+        elif all(each in left.fields for each in apply.arguments):
+            left = replace(apply, source=left)
+        else:
+            assert join.condition is not None, "a USING clause cannot contain subqueries"
+            clause = f"ON of a {join.kind.upper()} JOIN if it refers to both sides"
+            binder.reject_correlated(clause, join.condition.location)
+    return plan.Join(left, right, join.kind != "inner", condition, full=join.kind == "full")

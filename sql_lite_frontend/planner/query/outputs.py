@@ -69,9 +69,20 @@ def _output_name(output: ast.SelectItem, position: int) -> str:
     match output.expression:
         case ast.Column(_, name):
             return name
+        case ast.WindowCall(call):
+            return call.name
         case ast.Call(name) if name[0].isalpha() and name not in ("and", "or", "not", "in", "neg", *INTERNAL_FUNCTIONS):
             return name
     return f"column{position + 1}"
+
+
+def apply_column_aliases(aliases: tuple[str, ...], names: tuple[str, ...], location: int) -> tuple[str, ...]:
+    """Return the column names with the first ones replaced by `aliases`. Raises 42601 if there are too many."""
+    if len(aliases) > len(names):
+        raise SqlError(
+            "42601", f"too many column aliases: got {len(aliases)}, but the query has {len(names)}", location
+        )
+    return aliases + names[len(aliases) :]
 
 
 def finish_query(
@@ -81,8 +92,12 @@ def finish_query(
     order: Sequence[Expression],
     query: Any,
     clause: ClauseBinder,
+    distinct_keys: int = 0,
 ) -> QueryPlan:
-    """Add the output projection, DISTINCT, ORDER BY, LIMIT and OFFSET. `order` holds the bound sort expressions."""
+    """Add the output projection, DISTINCT, ORDER BY, LIMIT and OFFSET.
+
+    `order` holds the bound sort expressions, of which the first `distinct_keys` are those of DISTINCT ON.
+    """
     positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
     extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
     fields = [output_field(each, name) for each, name in zip(outputs, names, strict=True)]
@@ -106,6 +121,8 @@ def finish_query(
     )
     if keys:
         node = plan.Sort(node, keys)
+    if distinct_keys:
+        node = plan.DistinctOn(node, tuple(each.field for each in keys[:distinct_keys]))
     limit, offset = _bind_row_count(query.limit, "LIMIT", clause), _bind_row_count(query.offset, "OFFSET", clause)
     if limit is not None or offset is not None:
         node = plan.Limit(node, limit, offset)

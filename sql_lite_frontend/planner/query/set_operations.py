@@ -17,12 +17,12 @@ from argosy.sql.planner.binder import (
     unify_types,
 )
 from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan
+from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
 
 
 def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope | None) -> QueryPlan:
     """Plan a VALUES query."""
-    clause = ClauseBinder(context, Scope(None if outer_scope is None else outer_scope.resolve))
+    clause = ClauseBinder(context, QueryScope(outer_scope))
     rows = [tuple(clause.bind(each) for each in row) for row in query.rows]
     clause.reject_correlated("VALUES", query.location)
     width = len(rows[0])
@@ -42,7 +42,7 @@ def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope
     names = tuple(f"column{position + 1}" for position in range(width))
     fields = tuple(_values_field(column, name) for column, name in zip(columns, names, strict=True))
     node = plan.Values(fields, tuple(zip(*columns, strict=True)))
-    return _apply_order_and_limit(context, node, names, query)
+    return apply_order_and_limit(context, node, names, query)
 
 
 def _values_field(column: Sequence[Expression], name: str) -> Field:
@@ -56,20 +56,12 @@ def plan_set_operation(
     """Plan a UNION, INTERSECT or EXCEPT, using `plan_operand` for each operand."""
     parts = [plan_operand(each) for each in query.operands]
     names = parts[0].columns
-    for part in parts[1:]:
-        if len(part.columns) != len(names):
-            raise SqlError(
-                "42601",
-                f"{query.operator.upper()} operands have different numbers of columns: {len(names)} and "
-                f"{len(part.columns)}",
-                query.location,
-            )
-    operands = _unify_operands([part.root for part in parts], query)
+    operands = unify_operands([part.root for part in parts], query.operator, query.location)
     if query.operator != "union":
         node = _left_deep_tree(operands, query)
     else:
-        node = _balanced_union(operands) if query.all else plan.Distinct(_balanced_union(operands))
-    return _apply_order_and_limit(context, node, names, query)
+        node = balanced_union(operands) if query.all else plan.Distinct(balanced_union(operands))
+    return apply_order_and_limit(context, node, names, query)
 
 
 def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
@@ -82,22 +74,26 @@ def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
     return root if cells == root.expressions else plan.Project(root.source, cells, fields)
 
 
-def _unify_operands(roots: list[Any], query: ast.SetOperation) -> list[Any]:
-    """Cast the operands so that each column has the same type in all of them."""
+def unify_operands(roots: list[Any], operator: str, location: int) -> list[Any]:
+    """Cast the operands so that each column has the same type in all of them. Raises 42601 or 42804."""
+    for root in roots[1:]:
+        if len(root.fields) != len(roots[0].fields):
+            widths = f"{len(roots[0].fields)} and {len(root.fields)}"
+            raise SqlError(
+                "42601", f"{operator.upper()} operands have different numbers of columns: {widths}", location
+            )
     columns = zip(*(root.fields for root in roots), strict=True)
     numerics = [next((each for each in column if each.type is Type.NUMERIC), None) for column in columns]
     roots = [_coerce_literals(root, numerics) for root in roots]
-    context_suffix = f"of {query.operator.upper()}"
+    context_suffix = f"of {operator.upper()}"
     column_types = [
-        unify_types(
-            [root.fields[position] for root in roots], query.location, f"column {position + 1} {context_suffix}"
-        )[1]
+        unify_types([root.fields[position] for root in roots], location, f"column {position + 1} {context_suffix}")[1]
         for position in range(len(roots[0].fields))
     ]
     operands = []
     for root in roots:
         cells = [
-            field if Type.NULL in (field.type, column_type) else cast(field, column_type, query.location)
+            field if Type.NULL in (field.type, column_type) else cast(field, column_type, location)
             for field, column_type in zip(root.fields, column_types, strict=True)
         ]
         if any(cell is not field for cell, field in zip(cells, root.fields, strict=True)):
@@ -121,12 +117,12 @@ def _set_operation_node(operator: str, all_rows: bool, left: Any, right: Any) ->
     return plan.SetOperation(operator, all_rows, left, right, fields)
 
 
-def _balanced_union(operands: Sequence[Any]) -> Any:
+def balanced_union(operands: Sequence[Any]) -> Any:
     """Combine the operands with UNION ALL in a balanced tree, which keeps the plan shallow."""
     if len(operands) == 1:
         return operands[0]
     half = len(operands) // 2
-    return _set_operation_node("union", True, _balanced_union(operands[:half]), _balanced_union(operands[half:]))
+    return _set_operation_node("union", True, balanced_union(operands[:half]), balanced_union(operands[half:]))
 
 
 def _left_deep_tree(operands: Sequence[Any], query: ast.SetOperation) -> Any:
@@ -136,8 +132,8 @@ def _left_deep_tree(operands: Sequence[Any], query: ast.SetOperation) -> Any:
     return node
 
 
-def _apply_order_and_limit(
-    context: PlanContext, node: Any, names: tuple[str, ...], query: ast.Values | ast.SetOperation
+def apply_order_and_limit(
+    context: PlanContext, node: Any, names: tuple[str, ...], query: ast.Values | ast.SetOperation | ast.RecursiveQuery
 ) -> QueryPlan:
     """Add ORDER BY and LIMIT to VALUES or a set operation. ORDER BY uses output column names or numbers."""
     scope = Scope()

@@ -2,8 +2,7 @@
 
 import pytest
 
-from argosy.sql.base.errors import SqlError
-from argosy.sql.executor import subquery
+from argosy.sql.executor import operators, subquery
 
 
 @pytest.fixture
@@ -14,9 +13,9 @@ def evaluations(run, monkeypatch):
     kinds = []
     original = subquery.evaluate_subquery
 
-    def recording(kind, source):
+    def recording(kind, source, execution):
         kinds.append(kind)
-        return original(kind, source)
+        return original(kind, source, execution)
 
     monkeypatch.setattr(subquery, "evaluate_subquery", recording)
     return kinds
@@ -47,22 +46,20 @@ def test_subquery_uses_the_statement_parameters(run, evaluations):
     assert run("SELECT b FROM t WHERE a IN (SELECT 3 UNION SELECT 4)") == [(7,), (8,)]
 
 
-def test_memory_limit_applies_to_the_results_of_one_batch(run, evaluations, monkeypatch):
-    """The two sides of a UNION ALL are separate batches, and the results for either batch fit in memory."""
+def test_results_over_the_memory_limit_are_computed_again(run, evaluations, monkeypatch):
     text = "SELECT (SELECT sum(v.a) FROM t AS v WHERE v.a = d.a) FROM (SELECT * FROM t UNION ALL SELECT * FROM t) AS d"
-    monkeypatch.setattr(subquery, "OPERATOR_MEMORY_MAX", 60 * 500)
+    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 60 * 500)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(evaluations) == 40
-    monkeypatch.setattr(subquery, "OPERATOR_MEMORY_MAX", 5 * 500)
-    with pytest.raises(SqlError) as caught:
-        run(text)
-    assert caught.value.state == "53200"
+    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 5 * 500)
+    assert [each for (each,) in run(text)] == [*range(40), *range(40)]
+    assert len(evaluations) == 40 + 80
 
 
 def test_older_cached_results_are_evicted(run, evaluations, monkeypatch):
     union = "(SELECT a FROM t UNION ALL SELECT a + 40 FROM t)"
     text = f"SELECT (SELECT v.a FROM t AS v WHERE v.a = d.a % 40) FROM {union} AS d"
     memory_limit = 40 * (subquery.estimate_row_bytes((1,)) * 2) + 1
-    monkeypatch.setattr(subquery, "OPERATOR_MEMORY_MAX", memory_limit)
+    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", memory_limit)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(evaluations) == 80

@@ -274,11 +274,11 @@ def test_join_output_batches_are_bounded(table):
         "SELECT a.k FROM t a JOIN t b ON a.v = b.v AND a.k = b.k + 0",
     ],
 )
-def test_operator_memory_is_limited(table, monkeypatch, text):
+def test_operator_over_its_memory_limit_gives_the_same_rows(table, monkeypatch, text):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_000), tuple(range(1_000)))
-    table(text)
+    rows = sorted(table(text))
     monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 50_000)
-    assert error_state(table, text) == "53200"
+    assert sorted(table(text)) == rows
     assert len(table("SELECT k FROM t")) == 1_000
     assert len(table("SELECT k FROM t ORDER BY v LIMIT 5")) == 5
 

@@ -1,0 +1,141 @@
+"""The sort operator: a stable merge sort whose runs move to a temporary file when they outgrow the memory limit.
+
+Runs are short even in memory, because the event loop is blocked while one is sorted.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator, Sequence
+from functools import cmp_to_key
+from operator import itemgetter
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.limits import BATCH_ROWS, SORT_RUN_ROWS
+from argosy.sql.executor.operators import ExecutionContext, MemoryBudget, Operator, OperatorFactory, compile_row_count
+from argosy.sql.executor.spill.spool import SpillFile, Spool, in_batches
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.planner import plan
+
+
+class RowOrder:
+    """The order that some sort keys define. `key` is slow, and is meant for comparing a few rows."""
+
+    def __init__(self, keys: Sequence[plan.SortKey], positions: Sequence[int]) -> None:
+        self._steps: list[tuple[Callable[[Any], Any], bool]] = []
+        for key, position in zip(keys, positions, strict=True):
+            sort_key: Callable[[Any], Any] = itemgetter(position)
+            if key.field.nullable:
+                sort_key = _nullable_sort_key(position, key.nulls_first is not key.descending)
+            self._steps.append((sort_key, key.descending))
+        self.key: Callable[[Any], Any] = cmp_to_key(_comparator(self._steps))
+
+    def sort(self, rows: Rows) -> None:
+        """Sort rows in place, with one stable sort per key, last key first."""
+        for sort_key, reverse in reversed(self._steps):
+            rows.sort(key=sort_key, reverse=reverse)
+
+
+def _nullable_sort_key(position: int, nulls_smallest: bool) -> Callable[[Any], Any]:
+    null, other = ((0,), 1) if nulls_smallest else ((1,), 0)
+    return lambda row: null if row[position] is None else (other, row[position])
+
+
+def _comparator(steps: Sequence[tuple[Callable[[Any], Any], bool]]) -> Callable[[Any, Any], int]:
+    def compare(first: Any, second: Any) -> int:
+        for sort_key, descending in steps:
+            left, right = sort_key(first), sort_key(second)
+            if left != right:
+                return 1 if (left < right) is descending else -1
+        return 0
+
+    return compare
+
+
+def merge_runs(runs: Sequence[Iterator[Rows]], order: RowOrder) -> Iterator[Rows]:
+    """Merge sorted runs, whose batches are not empty. Equal rows keep the order of their runs.
+
+    Each round takes the loaded rows up to the smallest of the last ones, since no row that is still unread can precede
+    those. Sorting them together is faster in Python than a heap.
+    """
+    loaded = [(rows, run) for run in runs if (rows := next(run, None))]
+    while loaded:
+        first = min(range(len(loaded)), key=lambda number: order.key(loaded[number][0][-1]))
+        bound, output, remaining = order.key(loaded[first][0][-1]), Rows(), []
+        for number, (rows, run) in enumerate(loaded):
+            count = (bisect_right if number <= first else bisect_left)(rows, bound, key=order.key)
+            output += rows[:count]
+            if rest := rows[count:] or next(run, None):
+                remaining.append((rest, run))
+        loaded = remaining
+        order.sort(output)
+        yield from in_batches(output)
+
+
+class SortOperator:
+    """An operator that sorts its input. With a small `limit_hint`, it keeps only the top rows."""
+
+    def __init__(self, execution: ExecutionContext, source: Operator, order: RowOrder, limit_hint: int | None) -> None:
+        self._execution = execution
+        self._source = source
+        self._order = order
+        self._limit_hint = limit_hint
+        self._output: Iterator[Rows] | None = None
+        self._remaining = 0
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the next batch of sorted rows."""
+        if self._output is None:
+            keeps_top = self._limit_hint is not None and self._limit_hint <= BATCH_ROWS
+            self._output = yield from (self._sort_top() if keeps_top else self._sort_all())
+        batch = next(self._output, None)
+        self._remaining -= len(batch or ())
+        self.exhausted = not self._remaining
+        if self.exhausted:
+            self._output = iter(())
+        else:
+            yield from self._execution.workspace.pace(BATCH_ROWS)
+        return batch
+
+    def _sort_top(self) -> Coro[Iterator[Rows]]:
+        top, count = Rows(), self._limit_hint or 0
+        while (rows := (yield from self._source.next())) is not None:
+            top += rows
+            if len(top) > count + BATCH_ROWS:
+                self._order.sort(top)
+                del top[count:]
+        return in_batches(self._finish_run(top))
+
+    def _finish_run(self, rows: Rows) -> Rows:
+        self._order.sort(rows)
+        if self._limit_hint is not None:
+            del rows[self._limit_hint :]
+        self._remaining += len(rows)
+        return rows
+
+    def _sort_all(self) -> Coro[Iterator[Rows]]:
+        workspace, memory = self._execution.workspace, MemoryBudget(self._execution)
+        file, spilled, in_memory, pending = SpillFile(workspace), list[Spool](), list[Rows](), Rows()
+        while (rows := (yield from self._source.next())) is not None:
+            pending += rows
+            memory.add(rows)
+            if memory.is_full or len(pending) >= SORT_RUN_ROWS:
+                in_memory.append(self._finish_run(pending))
+                pending = []
+                yield from workspace.pace(len(in_memory[-1]))
+            if memory.is_full:
+                spilled.append(Spool(file, 0, memory.limit // 8))
+                for batch in merge_runs(list(map(in_batches, in_memory)), self._order):
+                    spilled[-1].append(batch)
+                    yield from workspace.pace(len(batch))
+                in_memory, memory = [], MemoryBudget(self._execution)
+        in_memory.append(self._finish_run(pending))
+        runs = [*(each.batches() for each in spilled), *map(in_batches, in_memory)]
+        return runs[0] if len(runs) == 1 else merge_runs(runs, self._order)
+
+
+def build_sort(node: plan.Sort, source: OperatorFactory) -> OperatorFactory:
+    """Return the operator factory for a Sort node."""
+    order = RowOrder(node.keys, [node.fields.index(key.field) for key in node.keys])
+    limit_hint = compile_row_count(node.limit_hint, "LIMIT")
+    return lambda execution: SortOperator(execution, source(execution), order, limit_hint(execution.params))

@@ -1,0 +1,63 @@
+"""The encoding of a block of rows in a temporary file. Only the process that wrote a block reads it.
+
+A block is JSON, column by column. A column usually has a single type, so it needs one tag, and the C code of the JSON
+module does most of the work.
+"""
+
+import json
+from collections.abc import Callable, Sequence
+from datetime import date, datetime, time
+from decimal import Decimal
+from typing import Any
+
+from argosy.sql.expression.compiler import Rows
+
+NATIVE_TYPES = frozenset((type(None), bool, int, float, str))
+CONVERTERS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
+    bytes: (lambda value: value.decode("latin-1"), lambda text: text.encode("latin-1")),
+    Decimal: (str, Decimal),
+    date: (date.toordinal, date.fromordinal),
+    datetime: (datetime.isoformat, datetime.fromisoformat),
+    time: (time.isoformat, time.fromisoformat),
+}
+DECODERS = {kind.__name__: decode for kind, (_, decode) in CONVERTERS.items()}
+NATIVE, MIXED, RETAINED = "native", "mixed", "retained"
+
+
+class BlockCodec:
+    """The codec of one file. A value without an encoding, such as the deferred error of a subquery, stays in memory."""
+
+    def __init__(self) -> None:
+        self._retained: dict[int, Any] = {}
+
+    def encode(self, rows: Rows) -> bytes:
+        """Encode rows of equal width."""
+        columns = [self._encode_column(column) for column in zip(*rows, strict=True)]
+        text = json.dumps((len(rows), columns), ensure_ascii=False, check_circular=False, separators=(",", ":"))
+        return text.encode(errors="surrogatepass")
+
+    def decode(self, block: bytes) -> Rows:
+        """Decode the result of `encode`."""
+        count, columns = json.loads(block.decode(errors="surrogatepass"))
+        return list(zip(*(self._decode_column(*each) for each in columns), strict=True)) or [()] * count
+
+    def _encode_column(self, column: Sequence[Any]) -> tuple[str, Sequence[Any]]:
+        types = set(map(type, column))
+        if types <= NATIVE_TYPES:
+            return NATIVE, column
+        kind, *others = types - {type(None)}
+        if others:
+            return MIXED, [self._encode_column((each,)) for each in column]
+        if kind in CONVERTERS:
+            encode = CONVERTERS[kind][0]
+            return kind.__name__, [None if each is None else encode(each) for each in column]
+        self._retained.update((id(each), each) for each in column)
+        return RETAINED, list(map(id, column))
+
+    def _decode_column(self, tag: str, values: list[Any]) -> list[Any]:
+        if tag == NATIVE:
+            return values
+        if tag == MIXED:
+            return [self._decode_column(*each)[0] for each in values]
+        decode = self._retained.__getitem__ if tag == RETAINED else DECODERS[tag]
+        return [None if each is None else decode(each) for each in values]

@@ -1,0 +1,171 @@
+"""Temporary files, and the sequences and partitions of rows that are stored in them."""
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from typing import IO, Any
+from weakref import finalize
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import BATCH_ROWS, SPILL_BLOCK_BYTES, SPILL_PARTITIONS
+from argosy.sql.executor.spill.codec import BlockCodec
+from argosy.sql.executor.spill.workspace import Workspace, estimate_row_bytes
+from argosy.sql.expression.compiler import Rows
+
+Block = tuple[int, int]  # offset and length in a file
+CACHED_BLOCKS = 16  # blocks that a spool keeps decoded for access by position
+
+
+class _OpenFile:
+    """An open temporary file and its share of the disk limit."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+        self.stream: IO[bytes] = workspace.open_file()
+        self.codec = BlockCodec()
+        self.size = 0
+
+    def append(self, data: bytes) -> Block:
+        """Write `data` at the end of the file, and return its place."""
+        offset, rest = self.stream.seek(self.size), memoryview(data)
+        while rest:  # An unbuffered file may accept only a part.
+            rest = rest[self.stream.write(rest) :]
+        self.size += len(data)
+        self.workspace.disk_used += len(data)
+        return offset, len(data)
+
+    def close(self) -> None:
+        """Close the file, which deletes it."""
+        self.workspace.disk_used -= self.size
+        self.stream.close()
+
+
+class SpillFile:
+    """A temporary file of blocks of rows. It is created by the first write, and deleted with its last reference."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self._workspace = workspace
+        self._file: _OpenFile | None = None
+
+    def write(self, rows: Rows) -> Block:
+        """Store a block. Raises 53400 if the limit is reached, or 53100 if the file cannot be written."""
+        workspace = self._workspace
+        try:
+            if self._file is None:
+                self._file = _OpenFile(workspace)
+                finalize(self, self._file.close)
+            data = self._file.codec.encode(rows)
+            if workspace.disk_used + len(data) <= workspace.disk_limit:
+                return self._file.append(data)
+        except OSError as error:
+            raise self._fail(_storage_error("write", error)) from None
+        message = f"temporary files exceed the limit of {workspace.disk_limit >> 20} MiB"
+        raise self._fail(SqlError("53400", message, hint="select fewer rows or columns, or raise ARGOSY_SQL_TEMP_MB"))
+
+    def _fail(self, error: SqlError) -> SqlError:
+        """Free the file's space now. The traceback of `error` may refer to the file for a long time."""
+        if self._file is not None:
+            self._file.stream.close()
+            self._workspace.disk_used -= self._file.size
+            self._file.size = 0
+        return error
+
+    def read(self, block: Block) -> Rows:
+        """Return the rows of a block. Raises 53100 if the file cannot be read."""
+        assert self._file is not None, "a block must be written before it is read"
+        try:
+            self._file.stream.seek(block[0])
+            return self._file.codec.decode(self._file.stream.read(block[1]))
+        except OSError as error:
+            raise _storage_error("read", error) from None
+
+
+def _storage_error(verb: str, error: OSError) -> SqlError:
+    return SqlError(
+        "53100",
+        f"cannot {verb} a temporary file: {error.strerror or error}",
+        hint="free some disk space, or set TMPDIR to a directory with more",
+    )
+
+
+class Spool:
+    """An append-only sequence of rows.
+
+    The first `memory_bytes` stay in memory as `head`. Later rows are written in blocks of about `block_bytes`.
+    """
+
+    def __init__(self, file: SpillFile, memory_bytes: int, block_bytes: int) -> None:
+        self._file = file
+        self._memory_bytes = memory_bytes
+        self._block_bytes = min(block_bytes, SPILL_BLOCK_BYTES)
+        self.head: Rows = []
+        self._blocks: list[Block] = []
+        self._starts: list[int] = []  # the position of each block's first row
+        self._tail: Rows = []
+        self._count = 0
+        self._cache: dict[int, Rows] = {}
+
+    def __len__(self) -> int:
+        return self._count
+
+    def append(self, rows: Rows) -> None:
+        """Add rows at the end."""
+        if not rows:
+            return
+        self._count += len(rows)
+        row_bytes = estimate_row_bytes(rows[0])
+        self._memory_bytes -= len(rows) * row_bytes
+        if self._memory_bytes >= 0:
+            self.head += rows
+            return
+        tail, size = self._tail + rows, max(1, min(BATCH_ROWS, self._block_bytes // row_bytes))
+        full = len(tail) - len(tail) % size
+        for start in range(0, full, size):
+            self._starts.append(self._count - len(tail) + start)
+            self._blocks.append(self._file.write(tail[start : start + size]))
+        self._tail = tail[full:]
+
+    def batches(self) -> Iterator[Rows]:
+        """Yield all rows in order, in batches that are not empty."""
+        yield from in_batches(self.head)
+        yield from map(self._file.read, self._blocks)
+        if self._tail:
+            yield self._tail
+
+    def __getitem__(self, position: int) -> tuple[Any, ...]:
+        if position < len(self.head):
+            return self.head[position]
+        if position >= self._count - len(self._tail):
+            return self._tail[position - self._count + len(self._tail)]
+        number = bisect_right(self._starts, position) - 1
+        rows = self._cache.get(number)
+        if rows is None:
+            if len(self._cache) >= CACHED_BLOCKS:
+                del self._cache[next(iter(self._cache))]
+            rows = self._cache[number] = self._file.read(self._blocks[number])
+        return rows[position - self._starts[number]]
+
+
+def in_batches(rows: Rows) -> Iterator[Rows]:
+    """Yield copies of consecutive parts of `rows`."""
+    return (rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
+
+
+class Partitions:
+    """Rows that are distributed over `spools` by the hash of a key, so that each spool can be processed on its own.
+
+    A spool that is still too large is partitioned again at the next `level`, which has another hash function.
+    """
+
+    def __init__(self, workspace: Workspace, memory_limit: int, level: int) -> None:
+        file = SpillFile(workspace)
+        self.spools = [Spool(file, 0, memory_limit // SPILL_PARTITIONS) for _ in range(SPILL_PARTITIONS)]
+        self._level = level
+
+    def add(self, keys: Iterable[Any], rows: Rows) -> None:
+        """Add each row to the spool of its key."""
+        parts: list[Rows] = [[] for _ in self.spools]
+        level, count = self._level, len(parts)
+        for key, row in zip(keys, rows, strict=True):
+            parts[(hash((level, key)) >> 16) % count].append(row)
+        for spool, part in zip(self.spools, parts, strict=True):
+            spool.append(part)

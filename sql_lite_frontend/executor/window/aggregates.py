@@ -1,0 +1,164 @@
+"""Aggregates over window frames.
+
+A frame that starts at the first row only grows, so the ordinary accumulator computes it. If the start moves, COUNT, SUM
+and AVG subtract the values that leave, and MIN and MAX keep the candidates for later frames. All of these take linear
+time. Other aggregates, and frames with EXCLUDE, are computed anew whenever the frame loses a row.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
+from operator import gt, lt
+from typing import Any
+
+from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.base.values import DECIMAL_CONTEXT, check_integer, check_real, normalize_numeric
+from argosy.sql.executor.aggregation import accumulator_factory, compile_aggregate_input
+from argosy.sql.executor.window.frames import Partition, frame_extents, frame_parts
+from argosy.sql.expression.nodes import Field
+from argosy.sql.planner import plan
+
+# A function yields this between two results when it has worked for long, so that the operator can pause.
+BUSY: Any = object()
+EXACT = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
+
+
+class SlidingCount:
+    """COUNT over a queue of values. It is also the base class of the other sliding aggregates."""
+
+    def __init__(self) -> None:
+        self._count = 0
+
+    def add(self, value: Any) -> None:
+        """Add a value at the end of the queue."""
+        self._count += 1
+
+    def remove(self, value: Any) -> None:
+        """Remove the oldest value, which is `value`."""
+        self._count -= 1
+
+    def result(self) -> Any:
+        """Return the aggregate of the values in the queue."""
+        return self._count
+
+
+class SlidingSum(SlidingCount):
+    """SUM or AVG. The total is exact, so a value that has left the frame leaves no rounding error behind."""
+
+    def __init__(self, sql_type: Type, average: bool) -> None:
+        super().__init__()
+        self._type, self._average = sql_type, average
+        self._total: Any = 0
+
+    def add(self, value: Any) -> None:
+        """Add a value to the total."""
+        self._count += 1
+        self._total = self._total + value if self._type is Type.INTEGER else EXACT.add(self._total, Decimal(value))
+
+    def remove(self, value: Any) -> None:
+        """Subtract a value from the total."""
+        self._count -= 1
+        self._total = self._total - value if self._type is Type.INTEGER else EXACT.subtract(self._total, Decimal(value))
+
+    def result(self) -> Any:
+        """Return the sum or the average, or None without values. Raises 22003 on overflow."""
+        if not self._count:
+            return None
+        if self._type is Type.INTEGER:
+            return self._total / self._count if self._average else check_integer(self._total)
+        total = DECIMAL_CONTEXT.divide(self._total, self._count) if self._average else self._total
+        return check_real(float(total)) if self._type is Type.REAL else normalize_numeric(total)
+
+
+class SlidingExtreme(SlidingCount):
+    """MIN or MAX. It keeps the values that no later value `beats`, so the oldest of them is the result."""
+
+    def __init__(self, beats: Callable[[Any, Any], Any]) -> None:
+        self._beats = beats
+        self._candidates: deque[Any] = deque()
+
+    def add(self, value: Any) -> None:
+        """Add a value, and drop the candidates that it beats."""
+        while self._candidates and self._beats(value, self._candidates[-1]):
+            self._candidates.pop()
+        self._candidates.append(value)
+
+    def remove(self, value: Any) -> None:
+        """Remove the oldest value if it is still a candidate."""
+        if self._candidates[0] == value:
+            self._candidates.popleft()
+
+    def result(self) -> Any:
+        """Return the extreme, or None without values."""
+        return self._candidates[0] if self._candidates else None
+
+
+def _sliding_factory(aggregate: plan.Aggregate) -> Callable[[], SlidingCount] | None:
+    name, argument = aggregate.name, aggregate.argument
+    if name == "count":
+        return SlidingCount
+    if name in ("sum", "avg") and argument is not None and argument.type in NUMBER_TYPES:
+        return lambda: SlidingSum(argument.type, name == "avg")
+    if name in ("min", "max", "bool_and", "bool_or"):
+        return lambda: SlidingExtreme(lt if name in ("min", "bool_and") else gt)
+    return None
+
+
+class FrameAggregate:
+    """One aggregate call over the frames of a window, for rows that have `fields`."""
+
+    def __init__(self, aggregate: plan.Aggregate, frame: plan.Frame, fields: tuple[Field, ...]) -> None:
+        self._frame = frame
+        self._input = compile_aggregate_input(aggregate, fields)
+        self._new_state = accumulator_factory(aggregate)
+        slides = (frame.start.offset is not None or not frame.start.direction) and not frame.exclude
+        self._new_sliding = _sliding_factory(aggregate) if slides and not aggregate.distinct else None
+
+    def __call__(self, partition: Partition) -> Iterator[Any]:
+        """Yield the result for each row of the partition, and BUSY in between."""
+        if self._new_sliding is not None:
+            return self._slide(partition, self._new_sliding())
+        return self._recompute(partition) if self._frame.exclude else self._accumulate(partition)
+
+    def _feed(self, partition: Partition, positions: range, consume: Callable[[list[Any]], None]) -> Iterator[Any]:
+        """Pass the aggregate's inputs from some rows to `consume`."""
+        rows = partition.rows
+        for start in range(0, len(positions), BATCH_ROWS):
+            batch = [rows[each] for each in positions[start : start + BATCH_ROWS]]
+            consume(self._input(batch, partition.params))
+            if len(batch) > BATCH_ROWS // 16:
+                yield BUSY
+
+    def _accumulate(self, partition: Partition) -> Iterator[Any]:
+        state, first, last, result = None, 0, -1, None
+        for start, end in frame_extents(partition, self._frame):
+            if (start, end) != (first, last):
+                if state is None or start != first:
+                    state, first, last = self._new_state(), start, start
+                yield from self._feed(partition, range(last, end), state.update)
+                last, result = end, state.result()
+            yield result
+
+    def _recompute(self, partition: Partition) -> Iterator[Any]:
+        for parts in frame_parts(partition, self._frame):
+            state = self._new_state()
+            for part in parts:
+                yield from self._feed(partition, part, state.update)
+            yield state.result()
+
+    def _slide(self, partition: Partition, state: SlidingCount) -> Iterator[Any]:
+        def add(values: list[Any]) -> None:
+            for value in values:
+                state.add(value)
+
+        def remove(values: list[Any]) -> None:
+            for value in values:
+                state.remove(value)
+
+        first = last = 0
+        for start, end in frame_extents(partition, self._frame):
+            yield from self._feed(partition, range(first, min(start, last)), remove)
+            yield from self._feed(partition, range(max(start, last), end), add)
+            first, last = start, end
+            yield state.result()

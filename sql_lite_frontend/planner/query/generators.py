@@ -1,0 +1,82 @@
+"""Planning of the sources that generate rows: recursive queries and generate_series."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.expression.nodes import Constant, Expression, Field
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import bind_call, cast, unify_types
+from argosy.sql.planner.query.outputs import apply_column_aliases
+from argosy.sql.planner.query.set_operations import apply_order_and_limit, balanced_union, unify_operands
+from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
+
+TYPE_ROUNDS_MAX = 4  # times that the recursive parts are planned before the column types must have settled
+
+
+def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope: OuterScope | None) -> QueryPlan:
+    """Plan a recursive query.
+
+    The columns start with the types of the non-recursive part. If the recursive parts produce a wider type, as when
+    they multiply the INTEGER 1 by a REAL, they are planned again for that type.
+    """
+    anchor = context.plan_query(context, query.anchor, outer_scope)
+    names = apply_column_aliases(query.columns, anchor.columns, query.location)
+    position = context.new_parameter(Field("", Type.NULL, False), query.name).position
+    types, init_plan_count = [each.type for each in anchor.root.fields], len(context.init_plans)
+    for _ in range(TYPE_ROUNDS_MAX):
+        del context.init_plans[init_plan_count:]
+        fields = tuple(Field(name, kind, True) for name, kind in zip(names, types, strict=True))
+        context.work_tables.append(plan.WorkTable(query.name, position, fields))
+        steps = [_plan_step(context, query, each, outer_scope) for each in query.steps]
+        context.work_tables.pop()
+        first, *rest = unify_operands([anchor.root, *steps], "union", query.location)
+        produced = [each.type for each in balanced_union([first, *rest]).fields]
+        if produced == types:
+            node = plan.Recursive(query.name, query.all, first, balanced_union(rest), position, fields)
+            return apply_order_and_limit(context, node, names, query)
+        types = produced
+    hint = "cast the columns of its first SELECT to their final types"
+    raise SqlError("42804", f"cannot determine the column types of recursive query {query.name}", query.location, hint)
+
+
+def _plan_step(context: PlanContext, query: ast.RecursiveQuery, step: ast.Query, outer_scope: OuterScope | None) -> Any:
+    root = context.plan_query(context, step, outer_scope).root
+    for node in plan.walk(root):
+        if isinstance(node, plan.GroupBy) and not node.keys and plan.reads_work_table(node):  # It would never end.
+            message = f"the recursive part of {query.name} cannot aggregate the rows of {query.name}"
+            raise SqlError("42P19", message, query.location, "aggregate in the outer query instead")
+    return root
+
+
+def plan_table_function(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
+    """Plan a function in FROM. Its arguments can use outer columns, but not those of its own FROM clause."""
+    name, location = item.call.name, item.location
+    if name != "generate_series":
+        hint = "generate_series is the only function that returns rows"
+        raise SqlError("0A000", f"function {name[:60]} in FROM is not supported", location, hint)
+    if len(item.call.arguments) not in (2, 3):
+        raise SqlError("42883", "generate_series takes a start, an end and an optional step", location)
+    clause = ClauseBinder(context, QueryScope(outer_scope))
+    start, stop, step = _series_arguments([clause.bind(each) for each in item.call.arguments], location)
+    clause.reject_correlated(name, location)
+    value, increment = Field(item.alias, start.type, False), Field("step", step.type, False)
+    successor = cast(bind_call("+", (value, increment), location), value.type, location)
+    return QueryPlan(plan.Series((value,), start, stop, step, successor, (value, increment)), (item.alias,))
+
+
+def _series_arguments(arguments: Sequence[Expression], location: int) -> tuple[Expression, ...]:
+    """Return the start and the end in the type of the values, and the step."""
+    start, stop, step = (*arguments, Constant(1, Type.INTEGER))[:3]
+    if all(each.type in (*NUMBER_TYPES, Type.NULL) for each in (start, stop, step)):
+        unified, kind = unify_types((start, stop, step), location, "generate_series")
+        return tuple(cast(each, Type.INTEGER if kind is Type.NULL else kind, location) for each in unified)
+    (start, stop), kind = unify_types((start, stop), location, "generate_series")
+    if kind is Type.TEXT:
+        kind = Type.TIMESTAMP
+    if step.type is Type.TEXT:
+        step = cast(step, Type.INTERVAL, location)
+    kind = bind_call("+", (Field("", kind, False), step), location).type
+    return cast(start, kind, location), cast(stop, kind, location), step

@@ -1,0 +1,78 @@
+"""The columns of a join: NULL padding, and the merged columns of USING and NATURAL."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.expression.nodes import Field
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import bind_call
+
+FieldPair = tuple[Field, Field]
+
+
+@dataclass(frozen=True, slots=True)
+class Relation:
+    """A planned part of FROM. `fields` has its columns in the order of `*`, and those in `hidden` need a qualifier."""
+
+    root: Any
+    tables: tuple[str, ...]
+    fields: tuple[Field, ...]
+    hidden: frozenset[Field] = frozenset()
+
+    @property
+    def visible(self) -> list[Field]:
+        """The columns that `*` lists."""
+        return [each for each in self.fields if each not in self.hidden]
+
+
+def make_nullable(relation: Relation) -> Relation:
+    """Return the relation with nullable fields, for the side of an outer join that is padded with NULLs."""
+    fields = relation.root.fields
+    if all(each.nullable for each in fields):
+        return relation
+    nullable = {each: replace(each, nullable=True) for each in fields}
+    return Relation(
+        plan.Project(relation.root, tuple(nullable), tuple(nullable.values())),
+        relation.tables,
+        tuple(nullable[each] for each in relation.fields),
+        frozenset(nullable[each] for each in relation.hidden),
+    )
+
+
+def common_columns(join: ast.Join, left: Relation, right: Relation) -> list[FieldPair]:
+    """Return the left and right field of each column of USING or NATURAL. Raises 42703."""
+    columns: Sequence[ast.Column] = join.using
+    if join.natural:
+        names = {each.name for each in right.visible}
+        shared = dict.fromkeys(each.name for each in left.visible if each.name in names)
+        columns = [ast.Column("", name, join.table.location) for name in shared]
+    pairs = []
+    for column in columns:
+        lefts, rights = ([each for each in side.visible if each.name == column.name] for side in (left, right))
+        if len(lefts) != 1 or len(rights) != 1:
+            clause = "NATURAL JOIN" if join.natural else "USING"
+            message = f"{clause} column {column.name} must appear exactly once on each side of the join"
+            raise SqlError("42703", message, column.location)
+        pairs.append((lefts[0], rights[0]))
+    return list(dict.fromkeys(pairs))
+
+
+def merge_columns(joined: Relation, pairs: Sequence[FieldPair], kind: str, location: int) -> Relation:
+    """Let each common column appear once, in the place of its left field.
+
+    In a RIGHT or FULL JOIN the left field may be padding, so a new field takes the value of the side that has one.
+    """
+    hidden = joined.hidden | {right for _, right in pairs}
+    if kind not in ("right", "full") or not pairs:
+        return replace(joined, hidden=hidden)
+    values = [bind_call("coalesce", pair, location) for pair in pairs]
+    merged = {
+        left: Field(left.name, value.type, value.nullable) for (left, _), value in zip(pairs, values, strict=True)
+    }
+    source = joined.root.fields
+    root = plan.Project(joined.root, (*source, *values), (*source, *merged.values()))
+    fields = (field for each in joined.fields for field in ((merged[each], each) if each in merged else (each,)))
+    return Relation(root, joined.tables, tuple(fields), hidden | set(merged))

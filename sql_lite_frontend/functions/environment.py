@@ -6,6 +6,9 @@ which also keeps such calls out of constant folding. The simulator supplies its 
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from uuid import UUID
+
+from argosy.sql.functions.signature import check_length
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +36,22 @@ class Sources:
         """Return the environment of a statement that starts now. By default, its transaction starts with it."""
         now = self.clock()
         return Environment(now if transaction_time is None else transaction_time, now, self.clock, self.random_bytes)
+
+
+def present_time(environment: Environment) -> float:
+    """Read the clock."""
+    return environment.clock()
+
+
+def random_blob(environment: Environment, count: int) -> bytes:
+    """Return `count` random bytes, or one byte if `count` is less, as SQLite does."""
+    check_length(count)
+    return environment.random_bytes(max(count, 1))
+
+
+def random_uuid(environment: Environment) -> UUID:
+    """Return a random UUID of version 4."""
+    return UUID(bytes=environment.random_bytes(16), version=4)
 
 
 def random_fraction(environment: Environment) -> float:

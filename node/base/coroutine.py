@@ -178,6 +178,8 @@ class CoroutineRunner:
        send all those bytes again.
     5. A sender that queues a request moves the start of its timeout (`start_timeout`). `on_no_reply(request_id)` is
        called just before a wait ends without a reply.
+    6. A coroutine whose signal is set resumes in the next `step`. An owner that can resume it sooner sets `on_woken`,
+       which gets the id to pass to `resume_woken` once no coroutine is running.
     """
 
     def __init__(
@@ -195,6 +197,7 @@ class CoroutineRunner:
         self._busy_until: dict[int, float] = {}  # The estimated end of each node's large transfers.
         self._timeout_starts: dict[int, float] = {}  # The start of the timeout, for requests that were queued.
         self.on_no_reply: Callable[[int], None] = lambda request_id: None
+        self.on_woken: Callable[[int], None] = lambda wait_id: None
         self.last_wait_id = 0  # The id of the latest wait, which is also the number of waits so far.
         self.now = 0.0
         self.wake_at = inf  # The time at which `step` is due, or inf if nothing waits.
@@ -251,6 +254,14 @@ class CoroutineRunner:
         del self._signal_waits[wait.wait_id]
         wait.wait_id = self._start_timer(0.0)
         self._sleeping[wait.wait_id], self._signal_waits[wait.wait_id] = sleeper, wait
+        self.on_woken(wait.wait_id)
+
+    def resume_woken(self, wait_id: int, _: object = None) -> None:
+        """Resume a woken coroutine, unless a step has done so."""
+        sleeper = self._sleeping.pop(wait_id, None)
+        if sleeper is not None:
+            self._update_wake_at()
+            self._resume(sleeper[0], sleeper[1], self._end_wait(wait_id))
 
     def _start_wait(self, coroutine: Coro[Any], done: DoneCallback, wait: Wait) -> Any:
         """Execute a Wait. Returns True if its signal is already set, and otherwise `_SUSPENDED`."""

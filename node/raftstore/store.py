@@ -86,6 +86,7 @@ class Store(StoreContext):
         self.local_reader = LocalReader(self)
         self.coroutines = CoroutineRunner(self._send_request, self.local_reader.try_read)
         self.coroutines.now = now
+        self.coroutines.on_woken = self._resume_woken
         self.liveness = ReplicaLiveness(self, self.outbox, now)
         self.replicas = ReplicaManager(self, log_store, state, hooks, self.liveness, rng)
         self.snapshots = SnapshotManager(self, self.outbox, self.replicas, state, hooks)
@@ -407,6 +408,10 @@ class Store(StoreContext):
     def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
         """Run a coroutine in the background, starting in this step, or in the next one if no step is running."""
         self._resumptions.append((self.coroutines.start, coroutine, done))
+
+    def _resume_woken(self, wait_id: int) -> None:
+        """Resume a coroutine in the step that set its signal, so that a watch is answered together with the writer."""
+        self._resumptions.append((self.coroutines.resume_woken, wait_id, None))
 
     def _send_request(self, request_id: int, instruction: Send) -> None:
         self._has_pending_sends, node = True, instruction.node

@@ -74,9 +74,12 @@ class _WatchBase:
         return self._core.abandoned
 
     def _pop(self) -> Batch | None:
+        core = self._core
+        if core.abandoned or not core.batches:
+            return None
         try:
-            batch = self._core.batches.popleft()
-        except IndexError:
+            batch = core.batches.popleft()
+        except IndexError:  # Another thread took it.
             return None
         self._last_batch_ts = batch.timestamp
         return batch
@@ -132,7 +135,7 @@ class Watch(_WatchBase):
         return self
 
     def __next__(self) -> Batch:
-        batch = self.next_batch()
+        batch = self._pop() or self.next_batch()
         if batch is None:
             raise StopIteration
         return batch
@@ -196,7 +199,7 @@ class AsyncWatch(_WatchBase):
         return self
 
     async def __anext__(self) -> Batch:
-        batch = await self.next_batch()
+        batch = self._pop() or await self.next_batch()
         if batch is None:
             raise StopAsyncIteration
         return batch

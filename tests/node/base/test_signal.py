@@ -45,3 +45,13 @@ def test_closing_a_waiter_frees_its_wait() -> None:
     harness.runner.step(0.0)
     signal.set()
     assert harness.results == [None] and not harness.runner._sleeping and not harness.runner._signal_waits
+
+
+def test_owner_may_resume_a_woken_waiter_before_the_next_step() -> None:
+    harness, signal, woken = Harness(), Signal(), list[int]()
+    harness.runner.on_woken = woken.append
+    harness.start(wait_for(signal, 5.0))
+    signal.set()
+    for _ in range(2):
+        harness.runner.resume_woken(woken[0])
+    assert harness.results == [True] and harness.runner.wake_at == inf

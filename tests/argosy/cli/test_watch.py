@@ -1,0 +1,48 @@
+"""Tests of `argosy watch`."""
+
+import json
+import signal
+import subprocess
+import sys
+
+import pytest
+from click.testing import CliRunner
+
+from argosy.cli import main
+
+
+def watch(address, arguments, count):
+    """Return the first lines that the command prints, and check that Ctrl-C ends it quietly."""
+    command = [sys.executable, "-m", "argosy", "watch", "--connect", address, *arguments]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        lines = [process.stdout.readline().removesuffix("\n") for _ in range(count)]
+        process.send_signal(signal.SIGINT)
+        assert (process.communicate(), process.returncode) == (("", ""), 130)
+    return lines
+
+
+def test_changes_are_printed_as_text_and_as_json(served_node):
+    address, db = served_node
+    start = db.put("w/a", "old")
+    first, _, second = db.put("w/a", b"\x1b[2J"), db.put("x", ""), db.delete("w/a")
+    assert watch(address, ["--prefix", "w/", "--after", str(start), "--previous"], 2) == [
+        f"{first}\tPUT\tw/a\t0x1b5b324a\told",
+        f"{second}\tDELETE\tw/a\t-\t0x1b5b324a",
+    ]
+    change = json.loads(watch(address, ["w", "x", "--after", str(first), "--json"], 1)[0])
+    assert len(bytes.fromhex(change.pop("transaction"))) == 16
+    assert change == {"timestamp": second, "type": "DELETE", "key": "w/a", "value": None}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status", "message"),
+    [
+        (["a", "b", "--prefix"], 2, "not both"),
+        (["b", "a"], 2, "END must come after KEY"),
+        (["0xz"], 2, "hexadecimal"),
+        (["a", "--after", str(1 << 60)], 1, "in the future"),
+    ],
+)
+def test_mistakes_are_explained(served_node, arguments, status, message):
+    result = CliRunner().invoke(main, ["watch", "--connect", served_node[0], *arguments], catch_exceptions=False)
+    assert result.exit_code == status and message in result.output

@@ -17,7 +17,7 @@ from argosy.txn.watch.messages import ChangesRequest, PollResponse, PollWatches
 
 @pytest.fixture
 def cluster():
-    with argosy.testing.cluster(seed=1) as cluster:  # In this seed, no frequent scrub wakes the groups.
+    with argosy.testing.cluster(seed=4) as cluster:  # In this seed, no scrub or slow link wakes the groups.
         yield cluster
 
 

@@ -97,6 +97,10 @@ class LeaseTable:
         if not self.has_reaper:
             self._wake_reaper(self)
 
+    def clear(self) -> None:
+        """Free the memory of a table that is empty or no longer current."""
+        self.entries, self._heap = {}, []
+
     def pop_due(self, limit: int) -> list[tuple[int, LeaseEntry]]:
         """Return up to `limit` leases that are past their deadline or await cleanup. They are no longer scheduled."""
         due: list[tuple[int, LeaseEntry]] = []

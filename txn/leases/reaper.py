@@ -113,6 +113,7 @@ class Reaper:
             else:  # A lease that is granted meanwhile cannot be due before the shortest TTL has passed.
                 yield Sleep(min(max(table.next_due_at - table.now(), REAP_INTERVAL_SECONDS), TTL_SECONDS_MIN))
         table.has_reaper = False
+        table.clear()
 
     def _triage(self, due: list[tuple[int, LeaseEntry]]) -> dict[int, int]:
         """Queue the expired leases for cleanup, and return the record version of each lease that is still live."""

@@ -16,7 +16,7 @@ from argosy.txn.leases.attachments import attach
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import check_ttl
 from argosy.txn.leases.renewal import KvLease
-from argosy.txn.protocol.errors import LeaseExpired, LockLost, Unavailable
+from argosy.txn.protocol.errors import BadInput, LeaseExpired, LockLost, Unavailable
 from argosy.txn.recipes.backlog import CLAIM_SUFFIX, Backlog, backlog_of
 from argosy.txn.recipes.client import RETRY_SECONDS, TRANSIENT_ERRORS, in_coordination_space, recipe_client
 from argosy.txn.recipes.deadline import Deadline
@@ -101,11 +101,11 @@ class Claim:
     `token` is the version of the claim's row. A caller that does not see `take` finish should call `abandon`.
     """
 
-    def __init__(self, queue: KvQueue, visibility: float) -> None:
+    def __init__(self, queue: KvQueue, visibility: object) -> None:
         self.token = 0
         self._queue = queue
         self._database = queue.database
-        self._visibility = check_ttl(visibility)
+        self._visibility = _check_visibility(visibility)
         self._lease: KvLease | None = None
         self._key = b""
         self._attempt: KvTransaction | None = None
@@ -203,3 +203,10 @@ class Claim:
             except TRANSIENT_ERRORS:
                 pass
             yield Sleep(RETRY_SECONDS)
+
+
+def _check_visibility(seconds: object) -> float:
+    try:
+        return check_ttl(seconds)
+    except BadInput as error:
+        raise type(error)(str(error).replace("ttl", "visibility", 1)) from None

@@ -21,7 +21,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.session.sources import simulated_sources
 from argosy.sql.statements import index
-from argosy.sql.statements.table import FIRST_TABLE_ID
+from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers import sql_indexes
 from argosy.testing.checkers.history import Outcome

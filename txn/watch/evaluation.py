@@ -31,8 +31,9 @@ def resolve_timestamp(trackers: RangeTrackers, tracker: Tracker, request: Change
     resolved = min(read_ts, request.ceiling) if request.ceiling else read_ts
     if tracker.intents:
         resolved = min(resolved, min(tracker.intents.values()) - 1)
-    for key, in_flight in leader_state.in_flight.items():
-        if in_flight[0] <= resolved and start <= key < end:
+    for key in [start] if tracker.is_single_key else list(leader_state.in_flight):
+        in_flight = leader_state.in_flight.get(key) if start <= key < end else None
+        if in_flight is not None and in_flight[0] <= resolved:
             resolved = in_flight[0] - 1
             if resolved <= request.after:
                 trackers.blocked[tracker] = None
@@ -52,7 +53,7 @@ def changes_from_tracker(
     size = 0
     for index in range(bisect_left(versions, (request.after + 1,)), bisect_left(versions, (resolved + 1,))):
         row = versions[index]
-        if row[1] < first:
+        if not first <= row[1] < request.end:
             continue
         if size >= limits.reply_bytes:
             if rows[0][0] == row[0]:

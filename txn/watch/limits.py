@@ -26,6 +26,7 @@ class WatchLimits:
     tracker_bytes: int = 4 << 20  # recent versions in one tracker
     node_bytes: int = 64 << 20  # versions and intents in all trackers of the node
     node_trackers: int = 10_000
+    overlap: int = 16  # trackers that one write may have to feed, apart from that of the whole range
     progress_seconds: float = PROGRESS_SECONDS
 
 

@@ -33,6 +33,7 @@ SWEEP_SECONDS: Final = 1.0  # the interval between checks for lost leases and fo
 UNLEASED_READS_MAX: Final = 8  # requests of one subscription that may wait for a ReadIndex round or an election
 UNLEASED_READ_SECONDS: Final = 1.0
 EVALUATION_COST_KEYS: Final = 8  # An evaluation counts as this many keys in the step's scan budget, plus its changes.
+MEMORY_ITEMS_PER_KEY: Final = 16  # So many in-flight writes, or items of a tracker, count as one key there.
 NO_ANSWER_YET: Final = Done()
 AT_LIMIT: Final = Busy("the node serves too many watches")
 
@@ -205,6 +206,9 @@ class WatchService:
         if tracker.scan_key is not None:
             waiting.wake()
             return NO_ANSWER_YET
+        if not tracker.is_single_key:
+            in_memory = len(machine.active_leader_state.in_flight) + len(tracker.intents)
+            request.keys_scanned += in_memory // MEMORY_ITEMS_PER_KEY
         resolved = resolve_timestamp(trackers, tracker, message)
         if resolved <= message.after:
             waiting.tracker = tracker
@@ -212,10 +216,12 @@ class WatchService:
             return NO_ANSWER_YET
         if message.after >= tracker.base:
             reply = changes_from_tracker(machine.mvcc, tracker, message, resolved, limits)
+            if tracker.end != message.end or tracker.start != message.first:  # It may have skipped most versions.
+                request.keys_scanned += len(tracker.versions) // MEMORY_ITEMS_PER_KEY
         else:
             reply = changes_from_rows(machine.mvcc, message, resolved, limits)
             self._counters.history_scans += 1
-            request.keys_scanned += 0 if tracker.is_single_key else limits.page_keys
+            request.keys_scanned += 0 if tracker.is_single_key and reply.resolved == resolved else limits.page_keys
         request.keys_scanned += len(reply.changes)
         return reply
 

@@ -25,18 +25,21 @@ class SpanIndex(Generic[T]):
     def __init__(self) -> None:
         self._layers: list[_Layer[T]] = []
 
-    def add(self, start: bytes, end: bytes, item: T) -> None:
-        """Add a span that is not in the index yet."""
+    def add(self, start: bytes, end: bytes, item: T, layers_max: int | None = None) -> bool:
+        """Add a span that is not in the index yet. Returns False if that would take more than `layers_max` layers."""
         for layer in self._layers:
             index = bisect_right(layer.ends, start)
             if index == len(layer.starts) or end <= layer.starts[index]:
                 break
         else:
+            if layers_max is not None and len(self._layers) >= layers_max:
+                return False
             layer, index = _Layer(), 0
             self._layers.append(layer)
         layer.starts.insert(index, start)
         layer.ends.insert(index, end)
         layer.items.insert(index, item)
+        return True
 
     def remove(self, start: bytes, end: bytes) -> None:
         """Remove a span."""

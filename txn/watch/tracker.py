@@ -127,13 +127,18 @@ class RangeTrackers(WriteObserver):
         self._limits, self._counters = limits, counters
 
     def find_or_add(self, start: bytes, end: bytes) -> Tracker | None:
-        """Return the span's tracker, or None if there is none and the node is at a limit."""
+        """Return a tracker that covers the span, or None if there is none and the node is at a limit.
+
+        Spans that overlap too many others share a tracker of the whole range, which bounds the work of each write.
+        """
         tracker, counters, limits = self.by_span.get((start, end)), self._counters, self._limits
         if tracker is None:
             if counters.trackers >= limits.node_trackers or counters.tracker_bytes > limits.node_bytes:
                 return None
-            tracker = self.by_span[start, end] = Tracker(start, end, limits, counters)
-            self._index.add(start, end, tracker)
+            tracker, whole_range = Tracker(start, end, limits, counters), (self.machine.start, self.machine.end)
+            if not self._index.add(start, end, tracker, None if (start, end) == whole_range else limits.overlap):
+                return self.find_or_add(self.machine.start, self.machine.end)
+            self.by_span[start, end] = tracker
             counters.trackers += 1
         tracker.used_at = self._store.now
         return tracker

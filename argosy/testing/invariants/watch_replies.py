@@ -32,6 +32,7 @@ def random_watch_limits(seed: int) -> WatchLimits:
         page_keys=rng.choice((limits.page_keys, 8, 30)),
         tracker_bytes=rng.choice((limits.tracker_bytes, 600, 3_000)),
         progress_seconds=rng.choice(PROGRESS_SECONDS),
+        overlap=rng.choice((limits.overlap, limits.overlap, 1)),
     )
 
 

@@ -59,6 +59,23 @@ def test_watch_follows_split_crash_and_partition(cluster):
             assert keys_of(narrow.next_batch(2)) == [b"a"]
 
 
+def test_waiting_watch_follows_its_key_into_a_new_range(cluster):
+    with cluster.database.watch("z") as watch:
+        cluster.run_for(3)
+        cluster.split("m")
+        cluster.database.put("z", "1")
+        assert keys_of(watch.next_batch(2)) == [b"z"]
+
+
+def test_deeply_overlapping_spans_share_a_tracker(cluster):
+    db, keys = cluster.database, [b"%02d" % number for number in range(40)]
+    watches = [db.watch(start=key, end="30x") for key in keys[:31]]
+    cluster.run_for(2)
+    db.run(lambda tx: [tx.put(key, "x") for key in keys])
+    assert [keys_of(watch.next_batch(1)) for watch in watches] == [keys[first:31] for first in range(31)]
+    assert total(cluster, "trackers") == WatchLimits().overlap + 1
+
+
 def test_idle_watches_wake_no_group_and_are_freed(cluster):
     db = cluster.database
     cluster.split("500")

@@ -83,23 +83,20 @@ def build_store(
     updates to it. `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it
     is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`.
     """
-    router = Router(_initial_range_cache(identity, pd_members), rng, lambda: store.now)
+    range_cache = _initial_range_cache(identity, pd_members)
+    router = Router(range_cache, rng, lambda: store.now)
     router.cluster = identity.cluster
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
-    range_cache = router.range_cache
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
-    leader_task = _placement_leader_task(
-        controller, SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
-    )
+    safe_point_tracker = SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
+    leader_task = _placement_leader_task(controller, safe_point_tracker)
     lease_keeper = LeaseKeeper(router, settings.clock_rate_error)
-    # These methods are bound once, because every range stores them.
-    resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps
+    resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps  # bound once, as every range stores them
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
         if group_id == PD_GROUP_ID:
             catalog = ClusterCatalog(view, replica_state, leader_task, identity.node)
-            catalog.max_staleness_seconds = retention.max_staleness_seconds
-            catalog.retention_seconds = retention.seconds
+            _set_retention(catalog, retention)
             catalog.inherited_silence = silent_seconds
             catalog.cluster_view.merge_idle_seconds = cold_seconds
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
@@ -147,6 +144,11 @@ def _initial_range_cache(identity: NodeIdentity, pd_members: Sequence[tuple[int,
     # This comes last, because the node's own address may have changed.
     range_cache.update_addresses([(identity.node, identity.address)])
     return range_cache
+
+
+def _set_retention(catalog: ClusterCatalog, retention: Retention) -> None:
+    catalog.max_staleness_seconds = retention.max_staleness_seconds
+    catalog.retention_seconds = retention.seconds
 
 
 def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) -> None:

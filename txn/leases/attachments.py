@@ -102,7 +102,7 @@ def put_expiring(transaction: KvTransaction, key: bytes, value: bytes, lease_id:
 
 
 def commit_expiring(
-    database: KvDatabase, key: bytes, value: bytes, lease_id: int = 0, ttl: float = 0.0, if_version: int | None = None
+    database: KvDatabase, key: bytes, value: bytes, lease_id: int = 0, ttl: float = 0.0, if_version: object = None
 ) -> Coro[int]:
     """Write a key with either a lease or a TTL in a transaction of its own, and return its version.
 

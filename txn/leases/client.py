@@ -84,13 +84,13 @@ class LeaseClient:
 
     # -- Granting ----------------------------------------------------------------------------------------------------
 
-    def grant(self, ttl: float, keep_alive: bool = True, lease_id: int = 0) -> Coro[KvLease]:
+    def grant(self, ttl: object, keep_alive: object = True, lease_id: int = 0) -> Coro[KvLease]:
         """Grant a lease, and with `keep_alive` renew it in the background until it ends or the connection closes.
 
         A caller that chooses `lease_id` may get LeaseIdInUse. After any failure the lease may exist all the same, but
         nothing renews it, so it expires.
         """
-        ttl, router = check_ttl(ttl), self._router
+        seconds, router = check_ttl(ttl), self._router
         chosen_id = check_lease_id(lease_id) if lease_id else 0
         deadline = router.now() + self._database.timeout
         while True:
@@ -98,17 +98,17 @@ class LeaseClient:
             if created_ts is None:
                 raise Unavailable(NO_TIMESTAMP_MESSAGE)
             lease_id, sent_at = chosen_id or created_ts >> LOGICAL_BITS, router.now()
-            message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(ttl * 1000))
+            message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(seconds * 1000))
             reply = yield from self._send_grant(message, deadline)
             if isinstance(reply, LeaseGranted):
                 break
             if chosen_id and isinstance(reply, LeaseExists):
                 raise LeaseIdInUse(f"lease {chosen_id} already exists; choose another id")
-        lease = KvLease(lease_id, ttl, self._renewer, self.revoke)
+        lease = KvLease(lease_id, seconds, self._renewer, self.revoke)
         lease.confirm(sent_at, message.ttl_ms, reply.rate_error)
         if keep_alive:
             yield from self._renewer.add(lease)
-            if router.now() - sent_at > renewal_period(ttl):  # The grant was slow, so the next round may be too late.
+            if router.now() - sent_at > renewal_period(seconds):  # After a slow grant, the next round may be too late.
                 yield Spawn(_ignore_failure(lease.keep_alive()))
         return lease
 

@@ -17,6 +17,7 @@ EXPRESSION_DEPTH_MAX = 120  # tree depth: a + b + c is one level deeper than a +
 EXPRESSION_NODES_MAX = 100_000  # per statement
 COLUMNS_MAX = 256  # per table or result
 INDEXES_MAX = 32  # per table
+FOREIGN_KEYS_MAX = 256  # per table
 NAME_BYTES_MAX = 64
 JOINS_MAX = 63  # per FROM clause
 ROW_VALUES_MAX = 32  # values in a row value such as (a, b)

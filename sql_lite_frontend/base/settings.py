@@ -103,6 +103,8 @@ PRAGMAS: dict[str, Setting] = {
 }
 # These pragmas start maintenance that Argosy does by itself.
 MAINTENANCE_PRAGMAS = ("incremental_vacuum", "optimize", "shrink_memory", "wal_checkpoint")
+# These last until the end of the transaction, even without SET LOCAL.
+TRANSACTION_SETTINGS = ("transaction_read_only", "defer_foreign_keys")
 _ALL_SETTINGS = SETTINGS | PRAGMAS
 
 

@@ -13,4 +13,7 @@ materialize.py   cached scans inside correlated subqueries
 write.py         INSERT, UPDATE and DELETE
 write_buffer.py  buffering of a statement's changes, uniqueness checks and index maintenance
 upsert.py        ON CONFLICT
+references/      foreign keys
+generation/      generated keys, and the functions of sequences
+transaction_state.py  the state of a session and its transaction, and savepoints
 """

@@ -117,7 +117,13 @@ def prepare(
     init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
     environment = None if context.environment_parameter is None else context.environment_parameter.position
     return plan.PreparedPlan(
-        root, query_plan.columns, init_plans, context.extra_params, environment, tuple(table_rows.used.values())
+        root,
+        query_plan.columns,
+        init_plans,
+        context.extra_params,
+        environment,
+        tuple(table_rows.used.values()),
+        context.uses_session,
     )
 
 
@@ -187,7 +193,9 @@ def _can_batch_upsert(table: Table, update: plan.OnConflictUpdate) -> bool:
 
     The update must not use parameters, and must not change a unique key on which another row might conflict.
     """
-    keys = {position for each in table.unique_indexes for position in each.columns}
+    if any(each.generated for each in table.columns):
+        return False
+    keys = {position for each in table.unique_indexes for position in each.source_columns}
     parts = (part for each in (*update.row, *split_conjuncts(update.condition)) for part in walk(each))
     return keys.isdisjoint(update.set_positions) and not any(isinstance(part, Parameter) for part in parts)
 

@@ -7,9 +7,10 @@ from typing import Any, NamedTuple, TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX
-from argosy.sql.base.settings import default_value
+from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
+from argosy.sql.storage.counters import Counters
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
@@ -21,10 +22,25 @@ T = TypeVar("T")
 class SessionState:
     """The state that a connection keeps between transactions. A rollback does not restore it.
 
-    `settings` holds the settings and pragmas that were set.
+    `settings` holds the settings and pragmas that were set. `counters` is shared with the engine's other sessions.
+    `current_values` holds the result of `currval` by counter id, and `last_value` that of `lastval`.
     """
 
+    counters: Counters
     settings: dict[str, str] = field(default_factory=dict)
+    current_values: dict[int, int] = field(default_factory=dict)
+    last_value: int | None = None
+    last_row_id: int = 0
+
+    def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
+        """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""
+        local = local or name in TRANSACTION_SETTINGS
+        if not local:
+            self.settings[name] = value
+        if state is not None and (local or name in state.modes.settings):
+            state.set_local(name, value)
+        elif name in TRANSACTION_SETTINGS and value == "on":
+            raise SqlError("25P01", f"{name} applies to one transaction, and none is open", hint="run BEGIN first")
 
     def setting(self, name: str) -> str:
         """Return the value of a setting or a pragma."""
@@ -41,10 +57,12 @@ class PendingWork:
     """The work that a transaction leaves for its commit or for afterwards. It is immutable, so a savepoint can keep it.
 
     `needs_cleanup` means that dropped data is to be purged, and `backfill` is the index that is still to be built.
+    `new_storage` holds the storage ids of the tables that the transaction has created.
     """
 
     needs_cleanup: bool = False
     backfill: Any = None
+    new_storage: frozenset[int] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +120,7 @@ class TransactionState:
         self.pending = NO_WORK
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
+        self.session_functions: object | None = None  # It is set while a statement that calls them runs.
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
 
@@ -109,7 +128,7 @@ class TransactionState:
         """Return the clock and the randomness for a statement that starts now."""
         environment = self._sources.environment(self._start_time)
         self._start_time = environment.transaction_time
-        return environment
+        return environment if self.session_functions is None else replace(environment, session=self.session_functions)
 
     def schedule(self, **work: Any) -> None:
         """Set fields of `pending`."""

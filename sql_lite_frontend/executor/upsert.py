@@ -1,4 +1,4 @@
-"""Execution of INSERT ... ON CONFLICT.
+"""Execution of INSERT ... ON CONFLICT, INSERT OR IGNORE and the deletes of INSERT OR REPLACE.
 
 Rows are processed in order. A row conflicts in two cases:
 
@@ -19,10 +19,11 @@ from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer, get_values
 from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
+from argosy.sql.planner.columns import old_column_positions
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.index_entries import IndexEncoder, entry_layout
+from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, tuple_getter
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
@@ -45,9 +46,38 @@ class ConflictHandler:
         self._writer = writer
         self._targets = [_ConflictTarget(table, each, writer) for each in conflict.targets]
         self._updater = None if conflict.update is None else _ConflictUpdater(table, conflict.update)
+        self._skips_invalid = conflict.alternative == "ignore"
+        self._required = [position for position, each in enumerate(table.columns) if each.not_null]
+        if conflict.alternative == "replace":
+            old_positions = old_column_positions(table, table.indexes)
+            self._remover = RowWriter(plan.Delete(table, None, old_positions), table)
+            self._old_values = tuple_getter(old_positions)
+
+    def _is_valid(self, row: Row) -> bool:
+        """Return whether a row satisfies the NOT NULL and CHECK constraints."""
+        if any(row[each] is None for each in self._required):
+            return False
+        try:
+            self._writer.check([row])
+        except SqlError as error:
+            if error.state != "23514":
+                raise
+            return False
+        return True
+
+    def delete_conflicting(self, buffer: WriteBuffer, rows: Rows, transaction: KvTransaction) -> Coro[None]:
+        """Buffer the deletion of all stored rows that share a key with one of `rows`, for REPLACE."""
+        keys = [key for row in rows for each in self._targets if (key := each.key(row)) is not None]
+        existing, conflicting = (yield from _read_keys(transaction, keys)), dict[bytes, Row]()
+        for target in self._targets:
+            found = yield from target.find_conflicts(existing, transaction)
+            conflicting.update((each.key, each.row) for each in found.values())
+        self._remover.delete(buffer, list(map(self._old_values, conflicting.values())))
 
     def insert(self, buffer: WriteBuffer, rows: Rows, execution: ExecutionContext) -> Coro[Rows]:
         """Insert `rows`, applying the conflict action where needed. Returns the new values of all rows written."""
+        if self._skips_invalid:
+            rows = [row for row in rows if self._is_valid(row)]
         self._writer.check(rows)
         keys_per_row = [[(each, key) for each in self._targets if (key := each.key(row)) is not None] for row in rows]
         existing = yield from _read_keys(
@@ -111,9 +141,9 @@ class _ConflictTarget:
         if not entries:
             return None
         (values,) = entries
-        if self._encoder is None:
-            return self._writer.key(values)
-        return None if None in values[: self._width] else self._encoder.key(values)
+        if None in values[: self._width]:
+            return None
+        return self._writer.key(values) if self._encoder is None else self._encoder.key(values)
 
     def find_conflicts(self, existing: StoredValues, transaction: KvTransaction) -> Coro[dict[bytes, ConflictingRow]]:
         """Return the table row for each key in `existing` that belongs to this index and has a value."""

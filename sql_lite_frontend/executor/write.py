@@ -1,26 +1,38 @@
 """Execution of INSERT, UPDATE and DELETE.
 
 A statement's changes are buffered, checked, and only then passed to the transaction. A statement therefore never sees
-its own writes, and a failed statement changes nothing.
+its own writes, and a failed statement changes nothing. Foreign keys and REPLACE go on reading and writing after that,
+so those statements run under a savepoint.
 """
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.types import Type
+from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
 from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator
+from argosy.sql.executor.references.enforcement import Enforcer, enforces_foreign_keys
+from argosy.sql.executor.references.links import table_links
+from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.upsert import ConflictHandler
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection
 from argosy.sql.planner import plan
+from argosy.sql.storage.catalog import Schema, Table
 
 
 @dataclass(frozen=True, slots=True)
 class WriteResult:
-    """The number of rows that a statement wrote or deleted, and the rows of its RETURNING clause."""
+    """The number of rows that a statement wrote or deleted, and the rows of its RETURNING clause.
+
+    `last_row_id` is the integer key of the last row that it inserted, if there is one.
+    """
 
     count: int
     rows: Rows
+    last_row_id: int | None = None
 
 
 class WriteExecutor:
@@ -31,35 +43,109 @@ class WriteExecutor:
         self._table = root.table
         self._conflicts: ConflictHandler | None = None
         self._returning: BatchFunction | None = None
+        self._other_columns = 0
         if root.returning is not None:
             self._returning = compile_projection(root.returning.expressions, root.returning.fields)
+            self._other_columns = len(root.returning.others)
+        self.generated: tuple[plan.GeneratedValue, ...] = ()
+        self._is_insert = isinstance(root, plan.Insert)
+        self._replaces = self._joined = False
+        self._removes_keys = not self._is_insert
+        self._row_id = _row_id_position(root.table)
         self._write_rows: Callable[[WriteBuffer, Rows], Rows]
-        match root:
-            case plan.Insert():
-                self._write_rows = self._insert
-                if root.conflict is not None:
-                    self._conflicts = ConflictHandler(root.table, root.conflict, writer)
-            case plan.Update():
-                self._write_rows = writer.update
-            case plan.Delete():
-                self._write_rows = writer.delete
+        if isinstance(root, plan.Insert):
+            self._write_rows, self.generated = self._insert, root.generated
+            if root.conflict is not None:
+                self._conflicts = ConflictHandler(root.table, root.conflict, writer)
+                self._replaces = root.conflict.alternative == "replace"
+                self._removes_keys = self._replaces or root.conflict.update is not None
+        else:
+            self._write_rows = writer.update if isinstance(root, plan.Update) else writer.delete
+            self._joined = root.joined
+        self._retires_keys = isinstance(root, plan.Delete) and any(each.autoincrement for each in root.table.columns)
 
-    def execute(self, source: Operator, execution: ExecutionContext) -> Coro[WriteResult]:
-        """Write all rows of `source` and flush the changes to the transaction."""
-        buffer, memory = WriteBuffer(self._table), MemoryTracker("RETURNING")
-        count, returning_rows = 0, Rows()
+    def execute(
+        self, source: Operator, execution: ExecutionContext, schema: Schema, state: TransactionState
+    ) -> Coro[WriteResult]:
+        """Write all rows of `source`, flush the changes to the transaction, and enforce the foreign keys."""
+        table, enforcer = self._table, None
+        if self._removes_keys or table.foreign_keys:
+            links = yield from table_links(table, schema, state.transaction)
+            if (links.to_parents or links.to_children) and enforces_foreign_keys(state):
+                enforcer = Enforcer(schema, state)
+        if self._retires_keys:
+            yield from retire_keys(table, schema, state)
+        generators = [KeyGenerator(table, each, schema, state) for each in self.generated]
+        write = (self._replace if self._replaces else self._write)(source, execution, generators, enforcer)
+        result = yield from (state.atomically(write) if self._replaces or enforcer is not None else write)
+        if result.last_row_id is not None:
+            state.session.last_row_id = result.last_row_id
+        return result
+
+    def _write(
+        self, source: Operator, execution: ExecutionContext, generators: list[KeyGenerator], enforcer: Enforcer | None
+    ) -> Coro[WriteResult]:
+        buffer, memory = WriteBuffer(self._table, enforcer is not None), MemoryTracker("RETURNING")
+        count, returning_rows, seen_keys = 0, Rows(), set[tuple[Any, ...]]()
         while (rows := (yield from source.next())) is not None:
+            if self._is_insert:
+                rows = yield from self._complete(rows, generators, buffer)
             if self._conflicts is not None:
                 rows = yield from self._conflicts.insert(buffer, rows, execution)
             else:
-                rows = self._write_rows(buffer, rows)
+                rows = self._write_joined(buffer, rows, seen_keys) if self._joined else self._write_rows(buffer, rows)
             count += len(rows)
             if self._returning is not None:
                 output: Rows = self._returning(rows, execution.params)
                 memory.add(output)
                 returning_rows += output
         yield from buffer.flush(execution.transaction)
-        return WriteResult(count, returning_rows)
+        if enforcer is not None:
+            yield from enforcer.follow(self._table, buffer.changes or [])
+            yield from enforcer.finish()
+        return WriteResult(count, returning_rows, self._last_row_id(buffer.last_inserted))
+
+    def _complete(self, rows: Rows, generators: list[KeyGenerator], buffer: WriteBuffer) -> Coro[Rows]:
+        """Fill in the generated values and columns of new rows."""
+        for each in generators:
+            rows = yield from each.fill(rows, buffer.puts)
+        return rows if self._writer.compute_generated is None else self._writer.compute_generated(rows)
+
+    def _write_joined(self, buffer: WriteBuffer, rows: Rows, seen_keys: set[tuple[Any, ...]]) -> Rows:
+        """Write the first match of each row of the table. The result keeps the columns of the other tables."""
+        key_width, first_matches = len(self._table.primary_key), Rows()
+        for row in rows:
+            if row[:key_width] not in seen_keys:
+                seen_keys.add(row[:key_width])
+                first_matches.append(row)
+        if not (width := self._other_columns):
+            return self._write_rows(buffer, first_matches)
+        written = self._write_rows(buffer, [row[:-width] for row in first_matches])
+        return [own + row[-width:] for own, row in zip(written, first_matches, strict=True)]
+
+    def _replace(
+        self, source: Operator, execution: ExecutionContext, generators: list[KeyGenerator], enforcer: Enforcer | None
+    ) -> Coro[WriteResult]:
+        """Execute REPLACE. All rows are read first, because each part is flushed so that a later one can replace it."""
+        assert self._conflicts is not None, "REPLACE has conflict targets"
+        table, transaction, rows, memory = self._table, execution.transaction, Rows(), MemoryTracker("REPLACE")
+        while (batch := (yield from source.next())) is not None:
+            memory.add(batch)
+            rows += batch
+        rows = yield from self._complete(rows, generators, WriteBuffer(table))
+        for part in self._conflicts.split_batches(rows):
+            removed, added = WriteBuffer(table, enforcer is not None), WriteBuffer(table, enforcer is not None)
+            self._insert(added, part)
+            yield from self._conflicts.delete_conflicting(removed, part, transaction)
+            for buffer in (removed, added):
+                yield from buffer.flush(transaction)
+                if enforcer is not None:
+                    enforcer.forget_rows(table)
+                    yield from enforcer.follow(table, buffer.changes or [])
+        if enforcer is not None:
+            yield from enforcer.finish()
+        output = [] if self._returning is None else self._returning(rows, execution.params)
+        return WriteResult(len(rows), output, self._last_row_id(rows[-1] if rows else None))
 
     def split_batches(self, rows: Rows) -> Iterator[Rows]:
         """Split the rows of an upsert into batches, so that a row with a repeated key goes into a later batch."""
@@ -69,3 +155,16 @@ class WriteExecutor:
     def _insert(self, buffer: WriteBuffer, rows: Rows) -> Rows:
         self._writer.check(rows)
         return self._writer.insert(buffer, rows)
+
+    def _last_row_id(self, row: tuple[Any, ...] | None) -> int | None:
+        return None if row is None or self._row_id is None else row[self._row_id]
+
+
+def _row_id_position(table: Table) -> int | None:
+    """Return the column that `lastrowid` reports: an integer key, a serial column, or the hidden row id."""
+    key = table.primary_key[0]
+    has_integer_key = len(table.primary_key) == 1 and table.columns[key].type is Type.INTEGER
+    if has_integer_key and not table.has_hidden_key:
+        return key
+    serial = (position for position, each in enumerate(table.columns) if each.sequence and each.type is Type.INTEGER)
+    return next(serial, key if has_integer_key else None)

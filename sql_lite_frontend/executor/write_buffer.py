@@ -4,7 +4,7 @@ Uniqueness is checked against the state after the whole statement, so an UPDATE 
 """
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
@@ -12,6 +12,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
+from argosy.sql.planner.stored.defaults import compile_generated_columns
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
@@ -27,6 +28,17 @@ def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[b
     return (yield from transaction.get_many(keys))
 
 
+class RowChanges(NamedTuple):
+    """A batch of written rows. `old_rows` is empty for an insert, and `new_rows` for a delete.
+
+    An old row starts with the columns at `old_positions`. A new row is complete.
+    """
+
+    old_positions: tuple[int, ...]
+    old_rows: Rows
+    new_rows: Rows
+
+
 class WriteBuffer:
     """The changes that one statement makes to one table.
 
@@ -36,9 +48,12 @@ class WriteBuffer:
     3. `conditional_deletes` holds keys of a unique index that is still being built. The table may contain duplicates,
        so the entry at such a key may belong to another row. It is deleted only if it has one of the listed values (see
        sql_lite_frontend/statements/index.py).
+    4. With `log_changes`, `changes` lists the rows themselves, for the foreign keys.
     """
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: Table, log_changes: bool = False) -> None:
+        self.changes: list[RowChanges] | None = [] if log_changes else None
+        self.last_inserted: tuple[Any, ...] | None = None
         self.puts: dict[bytes, bytes] = {}
         self.deletes: dict[bytes, bytes | None] = {}
         self.must_be_absent: dict[bytes, Index] = {}
@@ -106,7 +121,8 @@ class RowWriter:
         table: Table,
     ) -> None:
         old = () if isinstance(change, plan.Insert) else change.old_positions
-        self._old_width = len(old)
+        self._old_positions, self._old_width = old, len(old)
+        self.compute_generated = None if isinstance(change, plan.Delete) else compile_generated_columns(table)
         self.check = compile_checks(table, None if isinstance(change, plan.Delete) else change.checks)
         self._primary = table.primary_index
         self._key_width = len(table.primary_key)
@@ -127,6 +143,10 @@ class RowWriter:
         for row in rows:
             buffer.put(self.key(self._key_values(row)), self._layout.encode(row), self._primary, must_be_absent=True)
         self._add_index_entries(buffer, rows)
+        if rows:
+            buffer.last_inserted = rows[-1]
+        if buffer.changes is not None:
+            buffer.changes.append(RowChanges((), [], rows))
         return rows
 
     def update(self, buffer: WriteBuffer, rows: Rows) -> Rows:
@@ -135,7 +155,11 @@ class RowWriter:
         Each input row consists of the old values, primary key first, followed by the complete new row.
         """
         new_rows = [each[self._old_width :] for each in rows]
+        if self.compute_generated is not None:
+            new_rows = self.compute_generated(new_rows)
         self.check(new_rows)
+        if buffer.changes is not None:
+            buffer.changes.append(RowChanges(self._old_positions, rows, new_rows))
         for each, row in zip(rows, new_rows, strict=True):
             old, new = each[: self._key_width], self._key_values(row)
             if new != old:
@@ -147,6 +171,8 @@ class RowWriter:
 
     def delete(self, buffer: WriteBuffer, rows: Rows) -> Rows:
         """Buffer the deletion of rows, given by their old values, and return them."""
+        if buffer.changes is not None:
+            buffer.changes.append(RowChanges(self._old_positions, rows, []))
         for row in rows:
             buffer.delete(self.key(row[: self._key_width]))
         self._delete_index_entries(buffer, rows)

@@ -16,13 +16,15 @@ class Environment:
     """The environment of one execution of a statement. Times are seconds since the Unix epoch.
 
     `transaction_time` is the same for all statements of a transaction. `clock` returns the present time, and
-    `random_bytes` returns the given number of random bytes.
+    `random_bytes` returns the given number of random bytes. `session` implements `nextval` and its like, if the
+    statement calls any of them.
     """
 
     transaction_time: float
     statement_time: float
     clock: Callable[[], float]
     random_bytes: Callable[[int], bytes]
+    session: object | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,7 @@
 """The SQL parser, which converts sqlglot's parse tree into Argosy's AST and rejects unsupported syntax.
 
-parser.py       the entry point, the sqlglot dialect, INSERT, UPDATE, DELETE and utility statements
+parser.py       the entry point, the sqlglot dialect, EXPLAIN and SHOW
+dml.py          INSERT, UPDATE and DELETE
 select.py       SELECT, VALUES, set operations and WITH
 expression.py   expressions, types and identifiers
 ddl.py          CREATE and DROP

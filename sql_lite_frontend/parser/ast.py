@@ -287,20 +287,29 @@ Query = Select | Values | SetOperation | RecursiveQuery
 
 
 @dataclass(frozen=True, slots=True)
+class Default:
+    """DEFAULT as a value in INSERT or SET."""
+
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
 class OnConflict:
-    """An ON CONFLICT clause. `target` may be empty, and `assignments` is None for DO NOTHING."""
+    """An ON CONFLICT clause. `target` and `constraint` may be empty, and `assignments` is None for DO NOTHING."""
 
     target: tuple[Column, ...]
     assignments: tuple[tuple[Column, Any], ...] | None
     where: Any | None
     location: int = -1
+    constraint: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Insert:
     """An INSERT of `rows` or of the result of `query`.
 
-    Empty `columns` means all columns in table order, and None means DEFAULT VALUES.
+    Empty `columns` means all columns in table order, and None means DEFAULT VALUES. `alternative` is the `replace` or
+    `ignore` of INSERT OR, and `overriding` is the `system` or `user` of OVERRIDING ... VALUE.
     """
 
     table: TableName
@@ -309,30 +318,44 @@ class Insert:
     query: Query | None = None
     conflict: OnConflict | None = None
     returning: tuple[SelectItem, ...] = ()
+    alternative: str = ""
+    overriding: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """An UPDATE statement."""
+    """An UPDATE statement. `others` is a query that has its FROM clause."""
 
     table: TableName
     assignments: tuple[tuple[Column, Any], ...]
     where: Any | None
     returning: tuple[SelectItem, ...] = ()
+    others: Select | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """A DELETE statement."""
+    """A DELETE statement. `others` is a query whose FROM clause is its USING clause."""
 
     table: TableName
     where: Any | None
     returning: tuple[SelectItem, ...] = ()
+    others: Select | None = None
+
+
+# Pairs of a name and a value, which is None for the default. The names are those of the numeric fields of a sequence
+# descriptor, and `declared`, `cycle`, `restart`, `name` and `owner`.
+SequenceOptions = tuple[tuple[str, Any], ...]
+SQLITE_SEQUENCE = "sqlite_sequence"
 
 
 @dataclass(frozen=True, slots=True)
 class ColumnDef:
-    """A column definition. `digits` and `scale` are those of NUMERIC(p, s), and are 0 otherwise."""
+    """A column definition. `digits` and `scale` are those of NUMERIC(p, s), and are 0 otherwise.
+
+    `generation` is empty, `serial`, `autoincrement`, the `always` or `by default` of an identity, or `expression` for
+    a column that is computed from `generated`. `rowid_type` means that the type is spelled INTEGER.
+    """
 
     name: str
     type: Type
@@ -341,6 +364,28 @@ class ColumnDef:
     digits: int = 0
     scale: int = 0
     location: int = -1
+    declared: str = ""
+    default_text: str = ""
+    generation: str = ""
+    sequence_options: SequenceOptions = ()
+    generated: Any | None = None
+    generated_text: str = ""
+    rowid_type: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKeyDef:
+    """A foreign key. The name and `parent_columns` may be empty, and the actions are in lower case."""
+
+    name: str
+    columns: tuple[Column, ...]
+    parent: TableName
+    parent_columns: tuple[Column, ...]
+    on_delete: str
+    on_update: str
+    match_full: bool
+    deferrable: bool
+    initially_deferred: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -373,6 +418,35 @@ class CreateTable:
     if_not_exists: bool
     indexes: tuple[IndexDef, ...] = ()
     checks: tuple[CheckDef, ...] = ()
+    foreign_keys: tuple[ForeignKeyDef, ...] = ()
+    primary_key_name: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class CreateSequence:
+    """A CREATE SEQUENCE statement."""
+
+    name: TableName
+    options: SequenceOptions
+    if_not_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AlterSequence:
+    """An ALTER SEQUENCE statement."""
+
+    name: TableName
+    options: SequenceOptions
+    if_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DropSequence:
+    """A DROP SEQUENCE statement."""
+
+    names: tuple[TableName, ...]
+    if_exists: bool
+    cascade: bool
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""The parser's entry point and sqlglot dialect, and the conversion of DML and utility statements to the AST.
+"""The parser's entry point and sqlglot dialect, and the choice of the parser for each statement.
 
 The text is checked against the limits, parsed by sqlglot and converted node by node. Each conversion lists the
 arguments that it understands, and any other argument is rejected with 0A000, by name and position.
@@ -11,7 +11,7 @@ The dialect overrides private methods of sqlglot's parser, so run tests/sql befo
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from difflib import get_close_matches
 from itertools import islice, pairwise
@@ -20,19 +20,17 @@ from typing import Any
 from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
 from argosy.sql.parser import ast
-from argosy.sql.parser.ddl import key_column, parse_create, parse_drop
+from argosy.sql.parser.ddl import parse_create, parse_drop
+from argosy.sql.parser.dml import parse_delete, parse_insert, parse_update, standard_insert
 from argosy.sql.parser.expression import (
-    ExpressionParser,
-    check_args,
-    location_of,
     node_name,
-    parse_identifier,
-    parse_table_name,
     unsupported,
 )
 from argosy.sql.parser.select import QueryParser
 from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.control import CONTROL_KEYWORDS, parse_control
+from argosy.sql.parser.utility.sequence import parse_sequence_statement
+from argosy.sql.parser.utility.table_definition import parse_create_table
 
 try:
     from sqlglot import exp, parser, tokens
@@ -41,15 +39,6 @@ try:
     from sqlglot.tokens import Token, TokenType
 except ImportError as error:
     raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
-
-
-def _parse_check(sql_parser: Any) -> Any:
-    """Parse a CHECK constraint and record its source text, which is what the catalog stores."""
-    first = sql_parser._curr
-    constraint = parser.Parser.CONSTRAINT_PARSERS["CHECK"](sql_parser)
-    if constraint is not None:
-        constraint.meta.update(start=first.start, text=sql_parser.sql[first.start : sql_parser._prev.end + 1])
-    return constraint
 
 
 def _parse_substring(sql_parser: Any) -> Any:
@@ -86,7 +75,6 @@ class Argosy(Dialect):
             "SUBSTRING": _parse_substring,
         }
         NO_PAREN_FUNCTIONS: dict[TokenType, Any] = {}  # noqa: RUF012
-        CONSTRAINT_PARSERS: dict[str, Any] = {**parser.Parser.CONSTRAINT_PARSERS, "CHECK": _parse_check}  # noqa: RUF012
         TERM: dict[TokenType, Any] = {  # noqa: RUF012
             token: node_type for token, node_type in parser.Parser.TERM.items() if token is not TokenType.MOD
         }
@@ -171,7 +159,14 @@ _ENDS_OPERAND = {
     *(TokenType.COMMA, TokenType.R_PAREN, TokenType.SEMICOLON, TokenType.JOIN, TokenType.INNER, TokenType.CROSS),
     *(TokenType.FROM, TokenType.WHERE, TokenType.GROUP_BY, TokenType.HAVING, TokenType.ORDER_BY),
 }
-_STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "WITH", "VALUES", "(")
+_STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "WITH", "VALUES", "REPLACE", "(")
+# The parsers that read tokens directly, by the first word of a statement. Each returns None for another's statement.
+_TOKEN_PARSERS: dict[str, tuple[Callable[[TokenReader], Any], ...]] = {
+    **dict.fromkeys(CONTROL_KEYWORDS, (parse_control,)),
+    "CREATE": (parse_create_table, parse_sequence_statement),
+    "ALTER": (parse_sequence_statement,),
+    "DROP": (parse_sequence_statement,),
+}
 _SHOW_SUBJECTS = ("TABLES", "NODES", "RANGES")
 
 
@@ -240,8 +235,10 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     if not tokens:
         raise SqlError("42601", "statement is empty")
     words = tuple(token.text.upper() for token in tokens)
-    if words[0] in CONTROL_KEYWORDS and (statement := parse_control(TokenReader(text, tokens, _parse_prefix))):
-        return statement
+    for parse_tokens in _TOKEN_PARSERS.get(words[0], ()):
+        if statement := parse_tokens(TokenReader(text, tokens, _parse_prefix)):
+            return statement
+    tokens, overriding = standard_insert(tokens, words)
     if words[0] == "EXPLAIN":
         analyze = words[1:2] == ("ANALYZE",)
         rest = tokens[1 + analyze :]
@@ -262,6 +259,8 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
         )
     with _parse_errors(text):
         (parsed,) = _dialect.parser().parse(tokens, text)
+    if overriding:
+        parsed.meta["overriding"] = overriding
     return _convert_statement(query_parser, parsed)
 
 
@@ -340,90 +339,13 @@ def _convert_non_query(query_parser: QueryParser, parsed: Any) -> Any:
     """Convert an INSERT, UPDATE, DELETE, CREATE or DROP statement."""
     match parsed:
         case exp.Insert():
-            return _insert(query_parser, parsed)
+            return parse_insert(query_parser, parsed)
         case exp.Update():
-            return _update(query_parser, parsed)
+            return parse_update(query_parser, parsed)
         case exp.Delete():
-            check_args(parsed, "DELETE", "this", "where", "returning")
-            where = query_parser.expressions.parse_optional(parsed.args.get("where"))
-            return ast.Delete(parse_table_name(parsed.this), where, _returning(query_parser, parsed))
+            return parse_delete(query_parser, parsed)
         case exp.Create():
-            return parse_create(query_parser.expressions, parsed)
+            return parse_create(parsed)
         case exp.Drop():
             return parse_drop(parsed)
     raise unsupported(parsed, node_name(parsed))
-
-
-def _insert(query_parser: QueryParser, parsed: Any) -> ast.Insert:
-    check_args(parsed, "INSERT", "this", "expression", "default", "conflict", "returning")
-    target = parsed.this
-    column_names = target.expressions if isinstance(target, exp.Schema) else ()
-    target = target.this if isinstance(target, exp.Schema) else target
-    alias = target.args.get("alias")
-    # In `t AS u (a, b)`, sqlglot takes the target columns for column aliases.
-    if alias is not None and alias.args.get("columns"):
-        column_names = alias.args["columns"]
-        alias.set("columns", None)
-    columns: tuple[ast.Column, ...] | None = _column_list(column_names)
-    values, query = parsed.expression, None
-    rows: tuple[tuple[Any, ...], ...] = ()
-    if parsed.args.get("default"):
-        if columns:
-            raise SqlError("42601", "DEFAULT VALUES cannot have a column list", columns[0].location)
-        columns, rows = None, ((),)
-    elif values is None:
-        raise unsupported(parsed, "INSERT without VALUES or a query")
-    elif isinstance(values, exp.Values):
-        check_args(values, "VALUES", "expressions")
-        rows = query_parser.parse_rows(values)
-    else:
-        query = query_parser.parse(values)
-    conflict = parsed.args.get("conflict")
-    on_conflict = None if conflict is None else _on_conflict(query_parser.expressions, conflict)
-    return ast.Insert(parse_table_name(target), columns, rows, query, on_conflict, _returning(query_parser, parsed))
-
-
-def _column_list(parsed: Any) -> tuple[ast.Column, ...]:
-    return tuple(ast.Column("", parse_identifier(each), location_of(each)) for each in parsed)
-
-
-def _on_conflict(expressions: ExpressionParser, parsed: Any) -> ast.OnConflict:
-    target = tuple(key_column(each, "ON CONFLICT") for each in parsed.args.get("conflict_keys") or ())
-    action = parsed.args.get("action")
-    if action is None:
-        raise SqlError("42601", "ON CONFLICT requires DO NOTHING or DO UPDATE", location_of(parsed))
-    if action.name == "DO NOTHING":
-        check_args(parsed, "ON CONFLICT DO NOTHING", "action", "conflict_keys")
-        return ast.OnConflict(target, None, None, location_of(parsed))
-    check_args(parsed, "ON CONFLICT", "action", "conflict_keys", "expressions", "where")
-    assignments = _assignments(expressions, parsed.expressions)
-    return ast.OnConflict(
-        target, assignments, expressions.parse_optional(parsed.args.get("where")), location_of(parsed)
-    )
-
-
-def _assignments(expressions: ExpressionParser, parsed: Any) -> tuple[tuple[ast.Column, Any], ...]:
-    """Convert the assignments of a SET clause."""
-    assignments = []
-    for each in parsed:
-        if not isinstance(each, exp.EQ) or not isinstance(each.this, exp.Column):
-            raise SqlError("42601", "expected column = value in SET", location_of(each))
-        assignments.append((expressions.parse(each.this), expressions.parse(each.expression)))
-    if not assignments:
-        raise SqlError("42601", "SET requires at least one assignment")
-    return tuple(assignments)
-
-
-def _returning(query_parser: QueryParser, parsed: Any) -> tuple[ast.SelectItem, ...]:
-    clause = parsed.args.get("returning")
-    if clause is None:
-        return ()
-    check_args(clause, "RETURNING", "expressions")
-    return query_parser.parse_select_list(clause.expressions)
-
-
-def _update(query_parser: QueryParser, parsed: Any) -> ast.Update:
-    check_args(parsed, "UPDATE", "this", "expressions", "where", "returning")
-    assignments = _assignments(query_parser.expressions, parsed.expressions)
-    where = query_parser.expressions.parse_optional(parsed.args.get("where"))
-    return ast.Update(parse_table_name(parsed.this), assignments, where, _returning(query_parser, parsed))

@@ -204,7 +204,10 @@ class QueryParser:
 
     def _select(self, parsed: Any) -> ast.Select:
         clauses = ("expressions", "from_", "joins", "where", "group", "having", "distinct", "windows", "with_")
-        check_args(parsed, "SELECT", *clauses, *TRAILING_CLAUSES)
+        check_args(parsed, "SELECT", *clauses, *TRAILING_CLAUSES, "locks")
+        # FOR UPDATE needs no lock, because a transaction is aborted if a row that it read changes before it writes.
+        for lock in parsed.args.get("locks") or ():
+            check_args(lock, "FOR UPDATE", "update", "key", "expressions", "wait")
         distinct = parsed.args.get("distinct")
         distinct_on = () if distinct is None else self._distinct_on(distinct)
         source = parsed.args.get("from_")

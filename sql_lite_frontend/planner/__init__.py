@@ -6,5 +6,7 @@ binding/               the type rules of casts, operators and functions
 select.py              SELECT, VALUES and set operations
 subquery.py            subqueries in expressions, and the planning context
 dml.py                 INSERT, UPDATE and DELETE
+insert_rows.py         the complete rows of an INSERT
+columns.py             the rules for writing to columns
 check_constraints.py   CHECK constraints
 """

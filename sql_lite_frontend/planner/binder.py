@@ -22,6 +22,7 @@ from argosy.sql.planner.binding.coercion import (
     unify_types,
 )
 from argosy.sql.planner.binding.environment import ENVIRONMENT_FORMS, EnvironmentSource
+from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
 
 __all__ = [
     "SPECIAL_FORMS",
@@ -162,6 +163,8 @@ class Binder:
             )
         bind = self.bind_condition if node.name in ("and", "or", "not") else self.bind
         args = tuple(bind(each) for each in node.arguments)
+        if node.name in SESSION_FUNCTIONS:
+            return bind_session_function(node.name, args, self.environment(node.name, node.location), node.location)
         if (form := ENVIRONMENT_FORMS.get(node.name)) is not None:
             return form(args, lambda: self.environment(node.name, node.location), node.location)
         return bind_call(node.name, args, node.location)

@@ -44,22 +44,40 @@ class OnConflictUpdate:
 
 @dataclass(frozen=True, slots=True)
 class OnConflict:
-    """An ON CONFLICT clause on the unique indexes in `targets`. `update` is None for DO NOTHING."""
+    """An ON CONFLICT clause on the unique indexes in `targets`. `update` is None for DO NOTHING.
+
+    `alternative` is `replace` or `ignore` for INSERT OR REPLACE and INSERT OR IGNORE.
+    """
 
     targets: tuple[Index, ...]
     update: OnConflictUpdate | None = None
+    alternative: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Returning:
     """A RETURNING clause with the result column names `names`.
 
-    `expressions` use `fields`, which hold the new row, or the old row for a DELETE.
+    `expressions` use `fields`, which hold the new row, or the old row for a DELETE. They end with `others`, the
+    columns of the tables in FROM or USING, with which each source row ends too.
     """
 
     fields: tuple[Field, ...]
     expressions: tuple[Expression, ...]
     names: tuple[str, ...]
+    others: tuple[Field, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class GeneratedValue:
+    """A column in which the NULLs of an INSERT's source stand for values from `sequence`, or from the table's counter.
+
+    If `is_row_key` is true, the values also avoid the keys that were given explicitly.
+    """
+
+    position: int
+    sequence: str
+    is_row_key: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +89,7 @@ class Insert:
     checks: CheckConstraints | None = None
     conflict: OnConflict | None = None
     returning: Returning | None = None
+    generated: tuple[GeneratedValue, ...] = ()
 
     @property
     def indexes(self) -> tuple[Index, ...]:
@@ -82,7 +101,8 @@ class Insert:
 class Update:
     """An UPDATE. Each source row has the old values at `old_positions`, followed by the complete new row.
 
-    `indexes` lists the indexes whose entries change. `old_positions` has the primary key, then their columns.
+    `indexes` lists the indexes whose entries change. `old_positions` has the primary key, then their columns. If
+    the source is `joined` with other tables, it can produce a row more than once, and only the first counts.
     """
 
     table: Table
@@ -91,6 +111,7 @@ class Update:
     indexes: tuple[Index, ...]
     checks: CheckConstraints | None = None
     returning: Returning | None = None
+    joined: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +122,7 @@ class Delete:
     source: Any
     old_positions: tuple[int, ...]
     returning: Returning | None = None
+    joined: bool = False
 
     @property
     def indexes(self) -> tuple[Index, ...]:
@@ -188,6 +210,11 @@ class Scan:
             if position < FIRST_EXPRESSION
             else self.index_expressions[position - FIRST_EXPRESSION]
         )
+
+    @property
+    def visible_fields(self) -> tuple[Field, ...]:
+        """The fields that have a name in SQL. No field may have been pruned yet."""
+        return self.fields[: len(self.table.visible_columns)]
 
     @property
     def prefix(self) -> bytes:
@@ -519,7 +546,8 @@ class PreparedPlan:
 
     `init_plans` are evaluated first. `extra_params` is the number of internal parameters that follow the caller's.
     `environment` is the position of the one that holds the `Environment`, if the plan reads the clock or is random.
-    `table_sizes` holds the estimated numbers of rows for which the plan was chosen.
+    `table_sizes` holds the estimated numbers of rows for which the plan was chosen. `uses_session` means that it calls
+    `nextval` or another function of the session.
     """
 
     root: Any
@@ -528,6 +556,7 @@ class PreparedPlan:
     extra_params: int
     environment: int | None = None
     table_sizes: tuple[tuple[Table, int], ...] = ()
+    uses_session: bool = False
 
     @property
     def is_write(self) -> bool:

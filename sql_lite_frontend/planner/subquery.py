@@ -18,6 +18,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
 from argosy.sql.planner.binding.coercion import coerce_operands
+from argosy.sql.planner.binding.session import SESSION_FUNCTIONS
 from argosy.sql.storage.catalog import Table
 
 Tables = Mapping[str, Table | None]
@@ -47,6 +48,7 @@ class PlanContext:
     work_tables: list[plan.WorkTable] = field(default_factory=list)
     extra_params: int = 0
     environment_parameter: Parameter | None = None
+    uses_session: bool = False
     _subquery_count: int = 0
 
     def environment(self) -> Parameter:
@@ -171,6 +173,8 @@ class ClauseBinder:
 
     def _intercept(self, node: Any) -> Expression | None:
         expression = None if self._hook is None else self._hook(node)
+        if type(node) is ast.Call and node.name in SESSION_FUNCTIONS:
+            self._context.uses_session = True
         if expression is None and isinstance(node, ast.Subquery):
             expression = self.bound_subqueries.get(id(node))
             if expression is None:

@@ -1,6 +1,7 @@
 """Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
@@ -8,31 +9,41 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.base.values import SQL_TYPES
 from argosy.sql.executor.builder import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
-from argosy.sql.executor.operators import ExecutionContext
+from argosy.sql.executor.generation.calls import SessionCalls
+from argosy.sql.executor.operators import ExecutionContext, MemoryTracker
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteExecutor
+from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
+from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.executemany import ParameterBatch
+from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
+from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.storage.catalog import Schema, SchemaCache
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete
+Plans = list[tuple[Executable, WriteExecutor]]
 
 
 def execute_planned(
-    parsed: CachedStatement, params: tuple[Any, ...], schemas: SchemaCache, state: TransactionState
+    parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
 ) -> Coro[Result]:
     """Execute a statement, prefetching its likely first key together with the catalog version."""
-    transaction = state.transaction
+    transaction, schemas = state.transaction, engine.schemas
     cache_key = parsed.text, tuple(map(type, params))
     last_plan: Executable | None = schemas.latest.plans.get(cache_key)
     prefetch_key = None if last_plan is None else last_plan.first_key(params)
     schema = yield from schemas.current(transaction, prefetch_key)
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.table_sizes and (yield from _is_outdated(compiled.prepared, state))):
+        if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
+            binder = partial(Binder, param_types=parameter_types(params), param_positions=parsed.param_spec.positions)
+            write = write_sqlite_sequence(parsed.statement, binder, params, state, engine.rng)
+            return Result((), (yield from state.atomically(write)))
         prepared = yield from prepare_statement(
             parsed.statement, parsed.param_spec, schema, state, parameter_types(params)
         )
@@ -44,18 +55,41 @@ def execute_planned(
             first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
             column_types=compiled.column_types,
         )
-    execution = yield from compiled.start(transaction, params, state.environment, state.workspace)
-    source = compiled.factory(execution)
+    if compiled.prepared.uses_session:
+        return (yield from SessionCalls(schema, state).run(partial(_run_to_end, compiled, params, schema, state)))
+    return (yield from _run(compiled, params, schema, state))
+
+
+def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionState) -> Coro[bool]:
+    if isinstance(statement, ast.Query) or statement.table.name != ast.SQLITE_SEQUENCE:
+        return False
+    return (yield from schema.table(state.transaction, ast.SQLITE_SEQUENCE)) is None
+
+
+def _run(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState) -> Coro[Result]:
+    """Execute a write, or a query up to its first batch."""
+    execution = yield from compiled.start(state.transaction, params, state.environment, state.workspace)
+    source, columns = compiled.factory(execution), compiled.prepared.columns
     if compiled.writer is not None:
-        write_result = yield from compiled.writer.execute(source, execution)
-        state.table_sizes.note_write(compiled.prepared.root.table, write_result.count)
-        columns = compiled.prepared.columns
-        return Result(
-            columns, write_result.count, write_result.rows if columns else None, column_types=compiled.column_types
-        )
+        written = yield from compiled.writer.execute(source, execution, schema, state)
+        state.table_sizes.note_write(compiled.prepared.root.table, written.count)
+        returned = written.rows if columns else None
+        return Result(columns, written.count, returned, None, compiled.column_types, written.last_row_id)
     rows = yield from source.next()
     remaining = None if rows is None or source.exhausted else source
-    return Result(compiled.prepared.columns, first_batch=rows, source=remaining, column_types=compiled.column_types)
+    return Result(columns, first_batch=rows, source=remaining, column_types=compiled.column_types)
+
+
+def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState) -> Coro[Result]:
+    """Execute a statement and compute all its rows, because its calls of `nextval` and the like must happen now."""
+    result = yield from _run(compiled, params, schema, state)
+    if compiled.writer is not None:
+        return result
+    rows, memory = Rows(), MemoryTracker("the result of a query that uses a sequence or a setting")
+    while (batch := (yield from result.next())) is not None:
+        memory.add(batch)
+        rows += batch
+    return Result(result.columns, first_batch=rows, column_types=result.column_types)
 
 
 def execute_batches(
@@ -64,7 +98,7 @@ def execute_batches(
     """Execute a write for all parameter rows. A plain INSERT ... VALUES is executed as one bulk insert."""
     transaction = state.transaction
     schema = yield from schemas.current(transaction)
-    plans: list[tuple[Executable, WriteExecutor]] = []
+    plans: Plans = []
     for batch in batches:
         cache_key = (parsed.text, batch.param_types)
         compiled = schema.plans.get(cache_key)
@@ -76,31 +110,42 @@ def execute_batches(
         assert compiled.writer is not None, "executemany requires a statement that writes"
         plans.append((compiled, compiled.writer))
         state.table_sizes.note_write(compiled.prepared.root.table, len(batch.param_rows))
-    if plans and plans[0][0].bulk_rows is not None:
-        rows = (
-            each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
-            for (each, _), batch in zip(plans, batches, strict=True)
-            if each.bulk_rows
-        )
-        return (yield from plans[0][1].execute(InMemoryScan(rows), ExecutionContext(transaction, ()))).count
-    return (yield from state.atomically(_execute_each(plans, batches, state)))
+    if not plans:
+        return 0
+    if plans[0][0].bulk_rows is not None:
+        run = partial(_insert_all, plans, batches, schema, state)
+    else:
+        run = partial(_execute_each, plans, batches, schema, state)
+    if plans[0][0].prepared.uses_session:
+        return (yield from SessionCalls(schema, state).run(run))
+    return (yield from (run() if plans[0][0].bulk_rows else state.atomically(run())))
+
+
+def _insert_all(plans: Plans, batches: Sequence[ParameterBatch], schema: Schema, state: TransactionState) -> Coro[int]:
+    """Insert the rows for all parameters like one statement, and return their number."""
+    rows = (
+        each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
+        for (each, _), batch in zip(plans, batches, strict=True)
+        if each.bulk_rows
+    )
+    writer = max((writer for _, writer in plans), key=lambda each: len(each.generated))
+    return (yield from writer.execute(InMemoryScan(rows), ExecutionContext(state.transaction, ()), schema, state)).count
 
 
 def _execute_each(
-    plans: list[tuple[Executable, WriteExecutor]], batches: Sequence[ParameterBatch], state: TransactionState
+    plans: Plans, batches: Sequence[ParameterBatch], schema: Schema, state: TransactionState
 ) -> Coro[int]:
     """Execute a write once per parameter row, or per batch for an upsert, and return the total row count."""
     count, transaction = 0, state.transaction
     for (each, writer), batch in zip(plans, batches, strict=True):
         if each.bulk_batches is not None:
             for part in each.bulk_batches(each.with_environment(batch.param_rows, state.environment)):
-                count += (
-                    yield from writer.execute(InMemoryScan(iter((part,))), ExecutionContext(transaction, ()))
-                ).count
+                source = InMemoryScan(iter((part,)))
+                count += (yield from writer.execute(source, ExecutionContext(transaction, ()), schema, state)).count
             continue
         for params in batch.param_rows:
             execution = yield from each.start(transaction, params, state.environment, state.workspace)
-            count += (yield from writer.execute(each.factory(execution), execution)).count
+            count += (yield from writer.execute(each.factory(execution), execution, schema, state)).count
     return count
 
 

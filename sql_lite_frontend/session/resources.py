@@ -11,6 +11,7 @@ from argosy.sql.parser.parameters import CachedStatement, parameter_spec
 from argosy.sql.parser.parser import parse
 from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
+from argosy.sql.storage.counters import Counters
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.txn.client.database import KvDatabase
 
@@ -26,6 +27,7 @@ class EngineResources:
     def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
         self.now = now or router.now
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
+        self.counters = Counters(self.database)
         self.schemas = SchemaCache()
         self.workspace = Workspace()
         self.table_sizes = TableSizes(self.now)

@@ -12,6 +12,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.base.values import SQL_TYPES, check_parameter
 from argosy.sql.executor.builder import Executable
+from argosy.sql.executor.references.enforcement import run_deferred_checks
 from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
@@ -21,7 +22,7 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.statements.index import run_backfill
-from argosy.sql.statements.settings import assign, execute_setting
+from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_KEY
@@ -55,7 +56,7 @@ class Session:
         self._engine = engine
         self.transaction: KvTransaction | None = None
         self.state: TransactionState | None = None  # It is set whenever `transaction` is.
-        self.session_state = SessionState()
+        self.session_state = SessionState(engine.counters)
         self.failed = False
         self.progress: ProgressCallback = _ignore_progress
 
@@ -174,6 +175,8 @@ class Session:
             state = self._new_state(transaction)
             state.require_writable()
             result = yield from body(state)
+            if state.deferred_checks:
+                yield from self._run_deferred_checks(state)
             return result, state.pending
 
         result, pending = yield from self._engine.database.run(attempt)
@@ -213,7 +216,7 @@ class Session:
 
     def _set_access_mode(self, read_only: bool | None) -> None:
         if read_only is not None:
-            assign("transaction_read_only", "on" if read_only else "off", True, self.session_state, self.state)
+            self.session_state.assign("transaction_read_only", "on" if read_only else "off", True, self.state)
 
     def _commit(self, state: TransactionState) -> Coro[None]:
         if self.failed:
@@ -222,8 +225,17 @@ class Session:
                 "25P02", "the transaction was aborted earlier, so COMMIT rolled it back", hint="retry the transaction"
             )
         self.transaction = self.state = None
-        yield from state.transaction.commit()
+        try:
+            if state.deferred_checks:
+                yield from self._run_deferred_checks(state)
+            yield from state.transaction.commit()
+        finally:
+            state.transaction.rollback()
         yield from self._after_commit(state.pending)
+
+    def _run_deferred_checks(self, state: TransactionState) -> Coro[None]:
+        schema = yield from self._engine.schemas.current(state.transaction)
+        yield from run_deferred_checks(schema, state, at_commit=True)
 
     def _execute_subtransaction_stmt(self, statement: ast.SubtransactionStmt) -> Coro[Result]:
         """Execute SAVEPOINT, RELEASE, ROLLBACK TO or SET TRANSACTION. None of them sends a request."""
@@ -300,7 +312,7 @@ class Session:
         self, parsed: CachedStatement, params: tuple[Any, ...], state: TransactionState
     ) -> Coro[Result]:
         if isinstance(parsed.statement, PLANNED_STATEMENTS):
-            return execute_planned(parsed, params, self._engine.schemas, state)
+            return execute_planned(parsed, params, self._engine, state)
         # A schema change writes key by key, and any of them may exceed the transaction's limit.
         return state.atomically(execute_utility(parsed, params, self._engine, state))
 

@@ -1,10 +1,12 @@
 """Dispatch of the statements that have no cached plan: schema changes, EXPLAIN and SHOW."""
 
+from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
+from argosy.sql.executor.generation.calls import SessionCalls
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
@@ -12,10 +14,13 @@ from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
+from argosy.sql.statements.definition.foreign_keys import set_constraints
+from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
+from argosy.sql.statements.definition.table import create_table
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
 from argosy.sql.statements.index import create_index, drop_index
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
-from argosy.sql.statements.table import create_table, drop_table
+from argosy.sql.statements.table import drop_table
 from argosy.sql.storage.catalog import Schema
 
 TEXT = TypeInfo(Type.TEXT)
@@ -31,15 +36,19 @@ def execute_utility(
         case ast.Explain(statement, analyze):
             param_types = parameter_types(params or (None,) * parsed.param_spec.count)
             prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types)
-            explain = (
-                _explain_analyze(prepared, params, engine, state) if analyze else _explain(prepared, params, engine)
-            )
-            lines = yield from explain
+            if analyze:
+                run = partial(_explain_analyze, prepared, params, engine, schema, state)
+                lines = yield from (SessionCalls(schema, state).run(run) if prepared.uses_session else run())
+            else:
+                lines = yield from _explain(prepared, params, engine)
             return Result(("plan",), first_batch=[(line,) for line in lines], column_types=(TEXT,))
         case ast.Show() as statement:
             rows = yield from execute_show(statement, engine.database.router, schema, transaction)
             columns = SHOW_COLUMNS[statement.subject]
             return Result(tuple(columns), first_batch=rows, column_types=tuple(columns.values()))
+        case ast.SetConstraints() as statement:
+            yield from set_constraints(statement, schema, state)
+            return Result(())
     yield from _change_schema(parsed.statement, schema, engine, state)
     return Result(())
 
@@ -48,7 +57,13 @@ def _change_schema(statement: Any, schema: Schema, engine: EngineResources, stat
     transaction = state.transaction
     match statement:
         case ast.CreateTable():
-            yield from create_table(statement, schema, transaction, engine.rng)
+            yield from create_table(statement, state, engine.rng)
+        case ast.CreateSequence():
+            yield from create_sequence(statement, state, engine.rng)
+        case ast.AlterSequence():
+            yield from alter_sequence(statement, state, engine.rng)
+        case ast.DropSequence():
+            yield from drop_sequences(statement, state, engine.rng)
         case ast.DropTable():
             yield from drop_table(statement, schema, transaction, engine.rng)
             state.schedule(needs_cleanup=True)
@@ -67,7 +82,7 @@ def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineReso
 
 
 def _explain_analyze(
-    prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
+    prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources, schema: Schema, state: TransactionState
 ) -> Coro[list[str]]:
     """Execute the statement and return the lines of EXPLAIN ANALYZE, with statistics for each operator."""
     range_notes = yield from locate_scans(prepared, engine.database, params)
@@ -78,7 +93,7 @@ def _explain_analyze(
     if executable.writer is None:
         count = yield from count_rows(source)
     else:
-        count = (yield from executable.writer.execute(source, execution)).count
+        count = (yield from executable.writer.execute(source, execution, schema, state)).count
     elapsed = engine.now() - started
 
     def note(node: Any) -> str:

@@ -138,7 +138,9 @@ def _format_on_conflict(node: plan.Insert) -> str:
     conflict, table = node.conflict, node.table
     if conflict is None:
         return ""
-    keys = (table.column_names(each.columns) for each in conflict.targets)
+    if conflict.alternative:
+        return f" or {conflict.alternative}"
+    keys = (table.key_names(each) for each in conflict.targets)
     prefix = f" on conflict {', '.join(f'({each})' for each in keys)} do "
     update = conflict.update
     if update is None:

@@ -1,4 +1,4 @@
-"""CREATE TABLE, DROP TABLE, and the catalog updates that they share with the index statements.
+"""DROP TABLE, and the catalog updates that CREATE TABLE shares with the index statements.
 
 Each schema change writes a new, unique catalog version (see sql_lite_frontend/storage/catalog.py). A dropped table is
 unreachable as soon as the change commits, and its rows are purged afterwards in batches. A marker in the catalog
@@ -10,21 +10,16 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
-from argosy.sql.expression.compiler import compile_scalar
+from argosy.sql.base.limits import INDEXES_MAX
 from argosy.sql.parser import ast
-from argosy.sql.planner.binder import Binder, Scope, no_hook
-from argosy.sql.planner.check_constraints import add_check
-from argosy.sql.planner.dml import coerce_to_column
-from argosy.sql.storage.catalog import Column, Index, Schema, Table
-from argosy.sql.storage.catalog_writes import Rng, allocate_id, delete_table, mark_dropped, put_table
+from argosy.sql.storage.catalog import Index, Schema, Table
+from argosy.sql.storage.catalog_writes import Rng, delete_table, mark_dropped
 from argosy.sql.storage.key_encoding import (
     DROPPED_PREFIX,
     index_key,
     prefix_end,
     table_prefix,
 )
-from argosy.sql.storage.row_encoding import row_layout
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -33,27 +28,6 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 PURGE_BATCH_ROWS = 2_000
 
 ProgressCallback = Callable[[int, int | None], None]
-
-
-def create_table(statement: ast.CreateTable, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
-    """Execute CREATE TABLE. Raises 42P07, 42P16 and others."""
-    name = statement.table.name
-    if (yield from schema.table(transaction, name)) is not None:
-        if statement.if_not_exists:
-            return
-        raise SqlError(
-            "42P07",
-            f"table {name} already exists",
-            statement.table.location,
-            "use CREATE TABLE IF NOT EXISTS to ignore an existing table",
-        )
-    columns, key = _build_columns(statement)
-    table = Table((yield from allocate_id(transaction)), name, columns, key)
-    for each in statement.indexes:
-        table = yield from add_index(table, each, transaction, constraint=True)
-    for check in statement.checks:
-        table = add_check(table, check)
-    put_table(table, transaction, rng)
 
 
 def drop_table(statement: ast.DropTable, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
@@ -97,25 +71,6 @@ def add_index(
     return replace(table, indexes=(*table.indexes, index), next_index_id=table.next_index_id + 1)
 
 
-def _build_columns(statement: ast.CreateTable) -> tuple[tuple[Column, ...], tuple[int, ...]]:
-    location = statement.table.location
-    if len(statement.columns) > COLUMNS_MAX:
-        raise SqlError("54000", f"a table can have at most {COLUMNS_MAX} columns", location)
-    names = [each.name for each in statement.columns]
-    for position, column in enumerate(statement.columns):
-        if column.name in names[:position]:
-            raise SqlError("42701", f"column {column.name} is defined more than once", column.location)
-    if not statement.primary_key:
-        raise SqlError(
-            "42P16",
-            "a table must have a primary key",
-            location,
-            "add PRIMARY KEY to a column, or PRIMARY KEY (a, b) to the table",
-        )
-    key = column_positions(names, statement.primary_key, "the primary key")
-    return tuple(_build_column(each, position in key) for position, each in enumerate(statement.columns)), key
-
-
 def column_positions(names: Sequence[str], columns: Sequence[ast.Column], context: str) -> tuple[int, ...]:
     """Return the positions of `columns` within the column names `names`. Raises 42703 or 42701."""
     positions: list[int] = []
@@ -126,18 +81,6 @@ def column_positions(names: Sequence[str], columns: Sequence[ast.Column], contex
             raise SqlError("42701", f"column {each.name} appears more than once in {context}", each.location)
         positions.append(names.index(each.name))
     return tuple(positions)
-
-
-def _build_column(definition: ast.ColumnDef, is_key: bool) -> Column:
-    column = Column(
-        definition.name, definition.type, definition.not_null or is_key, b"", definition.digits, definition.scale
-    )
-    if definition.default is None:
-        return column
-    binder = Binder(Scope(), (), {}, no_hook)
-    value = compile_scalar(coerce_to_column(column, binder.bind(definition.default), definition.location))(())
-    default = b"" if value is None else row_layout((definition.type,)).encode((value,))
-    return Column(definition.name, definition.type, column.not_null, default, definition.digits, definition.scale)
 
 
 def purge_dropped(database: KvDatabase, progress: ProgressCallback) -> Coro[None]:

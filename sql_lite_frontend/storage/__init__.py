@@ -4,6 +4,7 @@ descriptors.py          the descriptors of tables, views and sequences
 descriptor_encoding.py  their stored form
 catalog.py              reads of the catalog, the catalog version and the schema cache
 catalog_writes.py       changes to the catalog
+counters.py             the counters of sequences and row ids
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space
 row_encoding.py         the format of row values
 row_decoder.py          generated functions that decode and filter stored rows

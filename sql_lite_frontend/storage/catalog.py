@@ -51,6 +51,7 @@ class Schema:
     views: dict[str, View | None] = field(default_factory=dict)
     sequences: dict[str, Sequence | None] = field(default_factory=dict)
     references: dict[str, tuple[Reference, ...]] = field(default_factory=dict)
+    links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
     plans: StatementCache = field(default_factory=StatementCache)
 
     def cache_plan(self, key: tuple[str, Any], plan: T) -> T:

@@ -50,6 +50,14 @@ class Column:
     identity: str = ""
     sequence: str = ""
     comment: str = ""
+    autoincrement: bool = False
+    manual_key: bool = False
+    generated: str = ""
+
+    @property
+    def has_default(self) -> bool:
+        """Whether the column's own definition gives it a value when a row has none."""
+        return bool(self.default or self.default_text or self.identity or self.autoincrement or self.generated)
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,6 +239,14 @@ class Table:
         return self.columns[self.primary_key[0]].hidden
 
     @property
+    def generated_key(self) -> int | None:
+        """The position of the key that is generated if it is omitted or NULL, as SQLite's row id is, or None."""
+        column = self.columns[self.primary_key[0]]
+        if len(self.primary_key) > 1 or column.type is not Type.INTEGER or column.manual_key:
+            return None
+        return self.primary_key[0] if column.autoincrement or not column.has_default else None
+
+    @property
     def primary_key_constraint(self) -> str:
         """The name of the primary key constraint, which is empty if the key is hidden."""
         return "" if self.has_hidden_key else self.primary_key_name or self.constraint_name((), "pkey", 0)
@@ -319,7 +335,8 @@ class View:
 class Sequence:
     """A sequence descriptor. Its counter is a separate key, so that drawing a value does not change the catalog.
 
-    `owner_id` is the id of the table with the column that owns the sequence, or 0.
+    `owner_id` is the id of the table with the column that owns the sequence, or 0. `counter_id` identifies the
+    counter, which begins at `restart` if that is set, and otherwise at `start`.
     """
 
     id: int
@@ -333,3 +350,5 @@ class Sequence:
     declared: str = ""
     owner_id: int = 0
     comment: str = ""
+    counter_id: int = 0
+    restart: int | None = None

@@ -4,6 +4,7 @@ Keys sort in the order of their values, with NULL first. They live in `SQL_SPACE
 collide with keys of the key-value API.
 
     storage id, index id, value, value, …      a row (index 1) or an entry of a secondary index
+    storage id, 0                              the counter of a table's generated keys
     0, 0                                       the catalog version, which every statement reads
     0, 1                                       the next table id
     0, 2, name                                 a table descriptor
@@ -14,7 +15,7 @@ collide with keys of the key-value API.
     0, 7, name                                 a sequence descriptor
     0, 8, parent name, child name              the name of a table with a foreign key that references the parent
     0, 9, storage id                           the lease of a transaction on storage that it has not published yet
-    0, 10, sequence id                         the counter of a sequence
+    0, 10, counter id                          the counter of a sequence
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span. Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded text
@@ -56,6 +57,12 @@ def encode_integer(value: int) -> bytes:
     if value >= 0:
         return TAG_BYTES[INTEGER_ZERO + size] + value.to_bytes(size, "big")
     return TAG_BYTES[INTEGER_ZERO - size] + (value + (1 << (8 * size)) - 1).to_bytes(size, "big")
+
+
+def decode_integer(encoded: bytes) -> int:
+    """Decode the result of `encode_integer`."""
+    size, value = encoded[0] - INTEGER_ZERO, int.from_bytes(encoded[1:], "big")
+    return value if size >= 0 else value - (1 << (8 * -size)) + 1
 
 
 def encode_real(value: float) -> bytes:
@@ -165,6 +172,16 @@ def view_key(name: str) -> bytes:
 def sequence_key(name: str) -> bytes:
     """Return the key of a sequence's descriptor."""
     return SEQUENCES_PREFIX + encode_value(name)
+
+
+def sequence_counter_key(counter_id: int) -> bytes:
+    """Return the key of a sequence's counter."""
+    return index_prefix(CATALOG_TABLE_ID, 10) + encode_integer(counter_id)
+
+
+def row_counter_key(storage_id: int) -> bytes:
+    """Return the key of the counter for a table's generated keys. It is purged with the table's rows."""
+    return index_prefix(storage_id, 0)
 
 
 def references_prefix(parent: str) -> bytes:

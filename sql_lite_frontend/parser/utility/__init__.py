@@ -1,4 +1,6 @@
 """Parsers that read tokens directly, for statements that sqlglot misreads or does not know.
 
-control.py            transaction control, savepoints, SET, RESET and PRAGMA
+control.py           transaction control, savepoints, SET, RESET and PRAGMA
+table_definition.py  CREATE TABLE, and the definitions of columns and constraints
+sequence.py          CREATE, ALTER and DROP SEQUENCE
 """

@@ -1,6 +1,7 @@
 """Planning of the SQL text that the catalog stores.
 
 expressions.py  parsing and binding of expressions over one row of a table
+defaults.py     column defaults and generated columns
 indexes.py      the entries of partial and expression indexes
 views.py        expansion of views into subqueries
 """

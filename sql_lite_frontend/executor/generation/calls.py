@@ -1,0 +1,187 @@
+"""The functions that use a sequence or the session, such as `nextval` and `set_config`.
+
+A compiled expression cannot wait. A function that needs a request raises `_Wait` instead. The statement is then undone,
+the request is made, and the statement starts again. It replays the values that it has drawn, so none is skipped, and it
+draws more each time, so it starts again only a few times.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
+from argosy.sql.executor.generation.keys import require_sequence
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.planner.stored.defaults import object_name, quoted_name
+from argosy.sql.storage.catalog import Schema, Sequence
+from argosy.sql.storage.counters import sequence_counter
+
+T = TypeVar("T")
+RESTARTS_MAX = 1_000
+SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
+
+
+class _Wait(Exception):
+    """The signal that the statement must start again after `request`."""
+
+    def __init__(self, request: Callable[[], Coro[object]]) -> None:
+        self.request = request
+
+
+@dataclass(slots=True)
+class _Drawn:
+    """The values that a statement has drawn from one sequence, of which this attempt has used the first `used`."""
+
+    sequence: Sequence
+    values: list[int] = field(default_factory=list)
+    used: int = 0
+    last_range: range = range(0)
+
+
+class SessionCalls:
+    """The calls of one statement. It has a method for each of SESSION_FUNCTIONS."""
+
+    def __init__(self, schema: Schema, state: TransactionState) -> None:
+        self._schema = schema
+        self._state = state
+        self._drawn: dict[str, _Drawn] = {}
+        self._moves: list[tuple[Sequence, int, bool]] = []  # this attempt's calls of setval
+        self._moves_done = 0
+        self._current_values: dict[int, int] = {}
+        self._last_value: int | None = None
+
+    def run(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
+        """Run a statement, starting it again whenever a function has to wait. Raises 54000 if that never ends."""
+        state = self._state
+        state.session_functions = self
+        try:
+            return (yield from state.atomically(self._run_attempts(attempt)))
+        finally:
+            state.session_functions = None
+            for each in self._drawn.values():
+                self._put_back(each)
+
+    def _run_attempts(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
+        session = self._state.session
+        for _ in range(RESTARTS_MAX):
+            self._moves, self._current_values, self._last_value = [], {}, None
+            for each in self._drawn.values():
+                each.used = 0
+            try:
+                result = yield from self._state.atomically(attempt())
+            except _Wait as wait:
+                yield from wait.request()
+                continue
+            yield from self._apply_moves()
+            session.current_values.update(self._current_values)
+            session.last_value = session.last_value if self._last_value is None else self._last_value
+            return result
+        raise SqlError("54000", "the statement uses too many sequences", hint="split it into several statements")
+
+    def _put_back(self, drawn: _Drawn) -> None:
+        """Return the values that were drawn ahead and not used."""
+        unused = min(len(drawn.values) - drawn.used, len(drawn.last_range))
+        if unused:
+            self._state.session.counters.put_back(sequence_counter(drawn.sequence), drawn.last_range[-unused:])
+        del drawn.values[drawn.used :]
+        drawn.last_range = range(0)
+
+    def _sequence(self, text: str) -> _Drawn:
+        name = object_name(text)
+        if name not in self._drawn:
+            sequence = self._schema.sequences.get(name)
+            if sequence is None:
+                raise _Wait(partial(require_sequence, name, self._schema, self._state.transaction))
+            self._drawn[name] = _Drawn(sequence)
+        return self._drawn[name]
+
+    def _draw(self, drawn: _Drawn) -> Coro[None]:
+        yield from self._apply_moves()
+        count = 1 if len(drawn.values) < SINGLE_DRAWS else 3 * len(drawn.values)
+        counter, goal = sequence_counter(drawn.sequence), len(drawn.values) + count
+        # A short answer is the end of a block, or the end of the sequence, which is an error only if it is passed.
+        while len(drawn.values) == drawn.used or (len(drawn.values) < goal and counter.has_after(drawn.values[-1])):
+            drawn.last_range = yield from self._state.session.counters.take(counter, goal - len(drawn.values))
+            drawn.values += drawn.last_range
+
+    def _apply_moves(self) -> Coro[None]:
+        for sequence, value, used in self._moves[self._moves_done :]:
+            yield from self._state.session.counters.set(sequence_counter(sequence), value, used)
+            self._moves_done += 1
+
+    # -- The functions -----------------------------------------------------------------------------------------------
+
+    def nextval(self, name: str) -> int:
+        """Return the next value of a sequence."""
+        drawn = self._sequence(name)
+        if drawn.used == len(drawn.values):
+            self._state.require_writable()
+            raise _Wait(partial(self._draw, drawn))
+        drawn.used += 1
+        self._current_values[drawn.sequence.counter_id] = self._last_value = drawn.values[drawn.used - 1]
+        return self._last_value
+
+    def setval(self, name: str, value: int, used: bool = True) -> int:
+        """Move a sequence, so that `nextval` returns the value after `value` or, unless `used`, `value` itself."""
+        self._state.require_writable()
+        drawn = self._sequence(name)
+        sequence = drawn.sequence
+        if not sequence.minimum <= value <= sequence.maximum:
+            limits = f"{sequence.minimum} to {sequence.maximum}"
+            raise SqlError("22003", f"{value} is out of range for sequence {sequence.name} ({limits})")
+        self._moves.append((sequence, value, used))
+        if len(self._moves) > self._moves_done:
+            self._put_back(drawn)
+        if used:
+            self._current_values[sequence.counter_id] = value
+        return value
+
+    def currval(self, name: str) -> int:
+        """Return the value that this session last got from a sequence."""
+        sequence = self._sequence(name).sequence
+        value = self._current_values.get(
+            sequence.counter_id, self._state.session.current_values.get(sequence.counter_id)
+        )
+        if value is None:
+            raise SqlError("55000", f"this connection has not yet called nextval for sequence {sequence.name}")
+        return value
+
+    def lastval(self) -> int:
+        """Return the value that this session last got from any sequence."""
+        value = self._state.session.last_value if self._last_value is None else self._last_value
+        if value is None:
+            raise SqlError("55000", "this connection has not yet called nextval")
+        return value
+
+    def last_insert_rowid(self) -> int:
+        """Return the integer key of the row that this session inserted last, or 0."""
+        return self._state.session.last_row_id
+
+    def pg_get_serial_sequence(self, table_name: str, column_name: str) -> str | None:
+        """Return the name of the sequence that a column owns, in the form that `nextval` takes."""
+        name = object_name(table_name)
+        if name not in self._schema.tables:
+            raise _Wait(partial(self._schema.table, self._state.transaction, name))
+        table = self._schema.tables[name]
+        if table is None:
+            raise SqlError("42P01", f"table {name[:80]} does not exist")
+        column = next((each for each in table.visible_columns if each.name == column_name), None)
+        if column is None:
+            raise SqlError("42703", f"column {column_name[:80]} does not exist in table {name}")
+        return f"public.{quoted_name(column.sequence)}" if column.sequence else None
+
+    def set_config(self, name: str, value: str, local: bool) -> str:
+        """Change a setting, as SET does, and return its new value."""
+        value = checked_value(name.lower(), value)
+        self._state.session.assign(name.lower(), value, local, self._state)
+        return value
+
+    def current_setting(self, name: str, missing_ok: bool = False) -> str | None:
+        """Return the value of a setting."""
+        if missing_ok and name.lower() not in SETTINGS:
+            return None
+        find_setting(name.lower())
+        return self._state.setting(name.lower())

@@ -1,0 +1,120 @@
+"""Generation of the values that the rows of an INSERT leave NULL, for one batch at a time."""
+
+from collections.abc import Container
+from itertools import groupby
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.planner.plan import GeneratedValue
+from argosy.sql.storage.catalog import Schema, Sequence, Table
+from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
+from argosy.sql.storage.key_encoding import decode_integer, encode_integer, prefix_end
+from argosy.txn.client.transaction import KvTransaction
+
+# In a batch that alternates more often between given and omitted keys, all generated keys follow the highest given one.
+RUNS_MAX = 16
+
+
+def require_sequence(name: str, schema: Schema, transaction: KvTransaction) -> Coro[Sequence]:
+    """Return the sequence called `name`. Raises 42P01."""
+    sequence = yield from schema.sequence(transaction, name)
+    if sequence is None:
+        raise SqlError("42P01", f"sequence {name[:80]} does not exist")
+    return sequence
+
+
+def last_key(table: Table, transaction: KvTransaction) -> Coro[int]:
+    """Return the highest integer key of a table, or 0. It is not added to the read set, so inserts do not conflict."""
+    key = yield from transaction.peek_last_key(table.prefix, prefix_end(table.prefix))
+    return 0 if key is None else decode_integer(key[len(table.prefix) :])
+
+
+def retire_keys(table: Table, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Move an AUTOINCREMENT sequence past the table's keys before some are removed, so that none is used again."""
+    sequence = yield from require_sequence(table.columns[table.primary_key[0]].sequence, schema, state.transaction)
+    counter, counters = sequence_counter(sequence), state.session.counters
+    highest = yield from last_key(table, state.transaction)
+    position = yield from counters.position(counter)
+    if counter.maximum > highest >= position.value + position.used:
+        counters.put_back(counter, (yield from counters.take(counter, 1, highest)))
+
+
+class KeyGenerator:
+    """The generator for one column during one statement."""
+
+    def __init__(self, table: Table, generated: GeneratedValue, schema: Schema, state: TransactionState) -> None:
+        self._table = table
+        self._generated = generated
+        self._schema = schema
+        self._state = state
+        self._highest_given = 0
+        self._highest_stored: int | None = None
+
+    def fill(self, rows: Rows, written: Container[bytes]) -> Coro[Rows]:
+        """Return the rows with a value for each NULL. `written` holds the keys of the statement's earlier rows."""
+        position = self._generated.position
+        cells = [row[position] for row in rows]
+        if None not in cells:
+            self._highest_given = max(self._highest_given, max(cells, default=0))
+            return rows
+        if self._generated.is_row_key:
+            cells = yield from self._fill_keys(cells, written)
+        else:
+            values = iter((yield from self._next_values(cells.count(None))))
+            cells = [next(values) if each is None else each for each in cells]
+        return [(*row[:position], cell, *row[position + 1 :]) for row, cell in zip(rows, cells, strict=True)]
+
+    def _counter(self) -> Coro[Counter]:
+        if not self._generated.sequence:
+            return row_counter(self._table)
+        return sequence_counter(
+            (yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction))
+        )
+
+    def _next_values(self, count: int) -> Coro[list[int]]:
+        """Draw from the column's sequence, whatever the table holds."""
+        session = self._state.session
+        sequence = yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction)
+        values: list[int] = []
+        while len(values) < count:
+            values += yield from session.counters.take(sequence_counter(sequence), count - len(values))
+        session.current_values[sequence.counter_id] = session.last_value = values[-1]
+        return values
+
+    def _fill_keys(self, cells: list[int | None], written: Container[bytes]) -> Coro[list[int | None]]:
+        """Give each omitted key a value above the keys before it, as SQLite does."""
+        if self._highest_stored is None:
+            self._highest_stored = yield from last_key(self._table, self._state.transaction)
+        given = {each for each in cells if each is not None}
+        runs = [list(run) for _, run in groupby(cells, lambda each: each is None)]
+        runs = runs if len(runs) <= RUNS_MAX else [cells]
+        filled: list[int | None] = []
+        for run in runs:
+            self._highest_given = max([self._highest_given, *(each for each in run if each is not None)])
+            floor = max(self._highest_given, self._highest_stored)
+            keys = iter((yield from self._free_keys(run.count(None), floor, given, written)))
+            filled += [next(keys) if each is None else each for each in run]
+        return filled
+
+    def _free_keys(self, count: int, floor: int, given: set[int], written: Container[bytes]) -> Coro[list[int]]:
+        """Return `count` keys that no row has. Only a key below `floor` can be in use."""
+        counter, transaction = (yield from self._counter()), self._state.transaction
+        keys: list[int] = []
+        while len(keys) < count:
+            values = yield from self._take(counter, count - len(keys), floor)
+            suspects = {each: self._table.prefix + encode_integer(each) for each in values if each <= floor}
+            stored = (yield from transaction.get_many(suspects.values())) if suspects else []
+            taken = {each for (each, key), row in zip(suspects.items(), stored, strict=True) if row or key in written}
+            keys += [each for each in values if each not in taken and each not in given]
+        return keys
+
+    def _take(self, counter: Counter, count: int, floor: int) -> Coro[range]:
+        state = self._state
+        if self._generated.sequence or self._table.storage_id not in state.pending.new_storage:
+            return (yield from state.session.counters.take(counter, count, floor))
+        # No one else can see the table yet, and a rollback frees its storage id, so count inside the transaction.
+        values = counter.values_after(counter.decode((yield from state.transaction.get(counter.key))), count, floor)
+        state.transaction.put(counter.key, Position(0, values[-1], True).encode())
+        return values

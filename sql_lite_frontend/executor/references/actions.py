@@ -1,0 +1,59 @@
+"""The writes of the actions CASCADE, SET NULL and SET DEFAULT. They are planned and checked like any other write."""
+
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+
+from argosy.sql.executor.references.links import Link, Value
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
+from argosy.sql.expression.compiler import Rows, compile_projection
+from argosy.sql.expression.nodes import Constant, Expression, Field
+from argosy.sql.planner import plan
+from argosy.sql.planner.columns import coerce_to_column, old_column_positions, plan_row_update
+from argosy.sql.planner.select import plan_query
+from argosy.sql.planner.stored.defaults import bind_default
+from argosy.sql.planner.subquery import PlanContext
+from argosy.sql.storage.index_entries import tuple_getter
+
+ACTION_CACHE_SIZE = 256
+# Buffers the changes to some children, given the new value for each old one.
+Action = Callable[[WriteBuffer, Rows, Mapping[Value, Value | None], TransactionState], None]
+
+
+@lru_cache(ACTION_CACHE_SIZE)
+def compile_action(link: Link, action: str, parent_deleted: bool) -> Action:
+    """Compile what `action` does to the children of a parent that was deleted, or whose key was changed."""
+    return _compile_delete(link) if action == "cascade" and parent_deleted else _compile_update(link, action)
+
+
+def _compile_delete(link: Link) -> Action:
+    child = link.child
+    old_positions = old_column_positions(child, child.indexes)
+    writer, old_values = RowWriter(plan.Delete(child, None, old_positions), child), tuple_getter(old_positions)
+
+    def run(buffer: WriteBuffer, rows: Rows, _: Mapping[Value, Value | None], __: TransactionState) -> None:
+        writer.delete(buffer, list(map(old_values, rows)))
+
+    return run
+
+
+def _compile_update(link: Link, action: str) -> Action:
+    child = link.child
+    assert link.parent is not None, "only an existing table can lose rows"
+    context, fields = PlanContext({}, (), {}, plan_query), plan.table_fields(child)
+    new_key = [Field("", link.parent.columns[each].type, True) for each in link.parent_positions]
+    assigned: dict[int, Expression] = {}
+    for position, new_field in zip(link.positions, new_key, strict=True):
+        column = child.columns[position]
+        value = new_field if action == "cascade" else Constant(None, column.type)
+        assigned[position] = (
+            bind_default(column, context) if action == "set default" else coerce_to_column(column, value, -1)
+        )
+    update, row = plan_row_update(child, fields, assigned)
+    updater, project = RowWriter(update, child), compile_projection(row, (*fields, *new_key))
+
+    def run(buffer: WriteBuffer, rows: Rows, new_values: Mapping[Value, Value | None], state: TransactionState) -> None:
+        params = (state.environment(),) if context.extra_params else ()
+        updater.update(buffer, project([(*each, *(new_values[link.value_of(each)] or ())) for each in rows], params))
+
+    return run

@@ -1,0 +1,218 @@
+"""Enforcement of foreign keys after a statement's writes have reached its transaction.
+
+The actions run first, and their own writes can cause more. The checks follow, at once or at the commit. A check is a
+list of values, and fails if one of them then has a child and no parent. It therefore does not matter what happened to
+the rows that caused the check in the meantime.
+"""
+
+from collections import deque
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.references.actions import compile_action
+from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table, table_links
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.write_buffer import RowChanges, WriteBuffer
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
+from argosy.sql.storage.index_entries import tuple_getter
+from argosy.sql.storage.row_decoder import KeyValues
+from argosy.txn.client.transaction import KvTransaction
+
+# A cascade down a tree reads the same table once per level. Without an index, it builds one in memory after this many.
+SCANS_BEFORE_HASHING = 2
+HASHED_ROWS_MAX = 500_000
+ACTION_ROUNDS_MAX = 250_000  # Only actions that undo each other in a cycle can need more.
+
+
+class Check(NamedTuple):
+    """Values that must have a parent or no child. `from_parent` is true if they were removed from the parent."""
+
+    link: Link
+    values: list[Value]
+    from_parent: bool
+
+
+def enforces_foreign_keys(state: TransactionState) -> bool:
+    """Return whether the connection has foreign keys turned on."""
+    return state.setting("foreign_keys") == "on" and state.setting("session_replication_role").lower() != "replica"
+
+
+def is_deferred(key: ForeignKey, state: TransactionState) -> bool:
+    """Return whether the checks of a foreign key wait for the commit."""
+    if state.setting("defer_foreign_keys") == "on":
+        return True
+    modes = state.modes.deferred_constraints
+    return key.deferrable and modes.get(key.name, modes.get("", key.initially_deferred))
+
+
+class Enforcer:
+    """The foreign key work of one statement."""
+
+    def __init__(self, schema: Schema, state: TransactionState) -> None:
+        self._schema = schema
+        self._state = state
+        self._checks: list[Check] = []
+        self._scans: dict[Link, int] = {}
+        self._hashed: dict[Link, dict[Value, list[bytes]]] = {}
+
+    def follow(self, table: Table, changes: list[RowChanges]) -> Coro[None]:
+        """Run all actions that the flushed `changes` cause, and collect their checks. Raises 23503 for RESTRICT."""
+        queue, rounds = deque([(table, changes)]), 0
+        while queue:
+            rounds += 1
+            if rounds > ACTION_ROUNDS_MAX:
+                raise SqlError("54001", "the actions of foreign keys cause each other without end")
+            table, changes = queue.popleft()
+            links = yield from table_links(table, self._schema, self._state.transaction)
+            for link in links.to_parents:
+                self._add_check(link, link.values_to_check(_new_values(link, changes)), from_parent=False)
+            for link in links.to_children:
+                for deleted in (True, False):
+                    caused = yield from self._act(link, _removed_values(link, changes, deleted), deleted)
+                    if caused:
+                        queue.append((link.child, caused))
+
+    def forget_rows(self, table: Table) -> None:
+        """Discard what is known about the rows of a table, after some were added or updated."""
+        self._hashed = {link: rows for link, rows in self._hashed.items() if link.child.id != table.id}
+
+    def finish(self) -> Coro[None]:
+        """Run the immediate checks, and leave the deferred ones to the commit. Raises 23503."""
+        immediate = []
+        for check in self._checks:
+            (self._state.deferred_checks if is_deferred(check.link.key, self._state) else immediate).append(check)
+        yield from _run_checks(immediate, self._state.transaction)
+
+    def _add_check(self, link: Link, values: list[Value], from_parent: bool) -> None:
+        if values:
+            self._checks.append(Check(link, values, from_parent))
+
+    def _act(self, link: Link, removed: dict[Value, Value | None], deleted: bool) -> Coro[list[RowChanges] | None]:
+        """Apply a link's action for the values that were removed from its parent. Returns the changes to the child."""
+        if not removed:
+            return None
+        action, transaction = link.key.on_delete if deleted else link.key.on_update, self._state.transaction
+        if action == "restrict" and self._state.setting("defer_foreign_keys") == "off":
+            yield from link.read_children(removed, transaction, _refuse(link, from_parent=True))
+            return None
+        if action not in ("cascade", "set null"):  # A default can be the very value that was removed.
+            self._add_check(link, list(removed), from_parent=True)
+        if action in ("no action", "restrict"):
+            return None
+        write, buffer = compile_action(link, action, deleted), WriteBuffer(link.child, log_changes=True)
+        yield from self._read_children(link, removed, lambda rows: write(buffer, rows, removed, self._state))
+        if buffer.changes:
+            yield from buffer.flush(transaction)
+        if buffer.puts:
+            self.forget_rows(link.child)
+        return buffer.changes
+
+    def _read_children(self, link: Link, values: dict[Value, Value | None], sink: RowSink) -> Coro[None]:
+        transaction = self._state.transaction
+        if link.child_index is None and link not in self._hashed:
+            self._scans[link] = self._scans.get(link, 0) + 1
+            if self._scans[link] == SCANS_BEFORE_HASHING + 1:
+                yield from self._hash_children(link)
+        if link not in self._hashed:
+            yield from link.read_children(values, transaction, sink)
+            return
+        keys = [key for each in values for key in self._hashed[link].get(each, ())]
+        if pairs := (yield from read_rows(keys, transaction)):
+            sink(link.decode_children(pairs, ()))
+
+    def _hash_children(self, link: Link) -> Coro[None]:
+        """Map each value to the keys of its children, unless there are too many."""
+        keys: dict[Value, list[bytes]] = {}
+        count = 0
+
+        def add(pairs: KeyValues) -> None:
+            nonlocal count
+            count += len(pairs)
+            if count <= HASHED_ROWS_MAX:
+                for (key, _), row in zip(pairs, link.decode_children(pairs, ()), strict=True):
+                    keys.setdefault(link.value_of(row), []).append(key)
+
+        yield from scan_table(link.child, self._state.transaction, add)
+        if count <= HASHED_ROWS_MAX:
+            self._hashed[link] = keys
+
+
+def _old_values(positions: Sequence[int], change: RowChanges) -> list[Value] | None:
+    """Return the old values at `positions`, or None if the change cannot have touched them."""
+    if not all(each in change.old_positions for each in positions):
+        return None
+    return list(map(tuple_getter([change.old_positions.index(each) for each in positions]), change.old_rows))
+
+
+def _new_values(link: Link, changes: Iterable[RowChanges]) -> list[Value]:
+    """Return the values that rows of the child have gained."""
+    values: list[Value] = []
+    for change in changes:
+        if not change.old_rows:
+            values += map(link.value_of, change.new_rows)
+        elif change.new_rows and (old_values := _old_values(link.positions, change)) is not None:
+            values += [
+                new for old, new in zip(old_values, map(link.value_of, change.new_rows), strict=True) if new != old
+            ]
+    return values
+
+
+def _removed_values(link: Link, changes: Iterable[RowChanges], deleted: bool) -> dict[Value, Value | None]:
+    """Return the values that the parent has lost through deletes or else updates, each with its replacement."""
+    removed: dict[Value, Value | None] = {}
+    value_of = tuple_getter(link.parent_positions)
+    for change in changes:
+        if not change.old_rows or deleted is bool(change.new_rows):
+            continue
+        old_values = _old_values(link.parent_positions, change)
+        if old_values is not None:
+            new_values = [None] * len(old_values) if deleted else map(value_of, change.new_rows)
+            pairs = zip(old_values, new_values, strict=True)
+            removed.update((old, new) for old, new in pairs if old != new and None not in old)
+    return removed
+
+
+def _refuse(link: Link, from_parent: bool) -> RowSink:
+    """Return a sink that raises 23503 for the first child."""
+
+    def refuse(rows: Rows) -> None:
+        raise (link.still_referenced if from_parent else link.missing_parent)(link.value_of(rows[0]))
+
+    return refuse
+
+
+def _run_checks(checks: Iterable[Check], transaction: KvTransaction) -> Coro[None]:
+    """Run the checks, with one batch of lookups for all those of the same kind."""
+    merged: dict[tuple[Link, bool], dict[Value, None]] = {}
+    for link, values, from_parent in checks:
+        merged.setdefault((link, from_parent), {}).update(dict.fromkeys(values))
+    for (link, from_parent), distinct in merged.items():
+        if orphaned := (yield from link.without_parent(list(distinct), transaction)):
+            yield from link.read_children(orphaned, transaction, _refuse(link, from_parent and bool(link.parent)))
+
+
+def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool) -> Coro[None]:
+    """Run all deferred checks, or only those that SET CONSTRAINTS has made immediate. Raises 23503."""
+    due, waiting, current = [], [], dict[Link, list[Link]]()
+    for check in state.deferred_checks:
+        if check.link not in current:
+            current[check.link] = yield from _current_links(check.link, schema, state.transaction)
+        for link in current[check.link]:
+            (due if at_commit or not is_deferred(link.key, state) else waiting).append(check._replace(link=link))
+    yield from _run_checks(due, state.transaction)
+    state.deferred_checks = waiting
+
+
+def _current_links(link: Link, schema: Schema, transaction: KvTransaction) -> Coro[list[Link]]:
+    """Return the link as it is now. The transaction may have renamed or dropped its tables or the constraint."""
+    child = yield from schema.table(transaction, link.child.name)
+    if child is None or child.id != link.child.id:
+        child = next((each for each in (yield from all_tables(transaction)) if each.id == link.child.id), None)
+    if child is None:
+        return []
+    links = (yield from table_links(child, schema, transaction)).to_parents
+    similar = [each for each in links if each.key.column_ids == link.key.column_ids]
+    return [each for each in similar if each.key.name == link.key.name] or similar

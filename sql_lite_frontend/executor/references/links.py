@@ -1,0 +1,230 @@
+"""Resolved foreign keys, and batched lookups of their parents and children.
+
+A *value* is the tuple of a foreign key's columns, in the order of its definition. Numbers of different types are equal
+in Python if they are equal in SQL, so values of both sides can share a set. They are converted only to encode a key.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from functools import cached_property
+from typing import Any
+
+from argosy.node.base.coroutine import Coro, Gather
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
+from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.executor.write_buffer import get_values
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.storage.catalog import ForeignKey, Index, Schema, Table
+from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_too_long, tuple_getter
+from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
+from argosy.sql.storage.long_keys import prefix_span, stored_key
+from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
+from argosy.txn.client.transaction import KvTransaction
+
+Value = tuple[Any, ...]
+RowSink = Callable[[Rows], None]
+NUMBER_CONVERTERS: dict[Type, Callable[[Any], Any]] = {Type.INTEGER: int, Type.NUMERIC: Decimal, Type.REAL: float}
+
+
+def convert(value: Any, kind: Type) -> Any:
+    """Return a number in another number type, and any other value unchanged."""
+    converter = NUMBER_CONVERTERS.get(kind)
+    return value if converter is None or not isinstance(value, int | Decimal | float) else converter(value)
+
+
+def referenced_key(child: Table, key: ForeignKey, parent: Table, location: int = -1) -> tuple[tuple[int, ...], Index]:
+    """Return the positions of the referenced columns, and their unique index. Raises 42703, 42830 or 42804."""
+    names, subject = [each.name for each in parent.visible_columns], f"foreign key {key.name}"
+    for name in key.parent_columns:
+        if name not in names:
+            raise SqlError("42703", f"column {name} named in {subject} does not exist in table {parent.name}", location)
+    if not key.parent_columns and parent.has_hidden_key:
+        raise SqlError("42830", f"{subject} references table {parent.name}, which has no primary key", location)
+    positions = tuple(map(names.index, key.parent_columns)) or parent.primary_key
+    if len(positions) != len(key.column_ids):
+        raise SqlError(
+            "42830", f"{subject} has {len(key.column_ids)} columns but references {len(positions)}", location
+        )
+    indexes = (each for each in parent.readable_indexes if each.unique and sorted(each.columns) == sorted(positions))
+    index = next(indexes, None)
+    if index is None:
+        message = f"{subject} references ({parent.column_names(positions)}), which is not a key of table {parent.name}"
+        raise SqlError("42830", message, location, "reference the primary key, or add a UNIQUE constraint first")
+    for own, other in zip(child.positions_of(key.column_ids), positions, strict=True):
+        column, target = child.columns[own], parent.columns[other]
+        if column.type is not target.type and not (column.type in NUMBER_TYPES and target.type in NUMBER_TYPES):
+            message = f"{subject} compares column {column.name}, which is {column.type}, with {target.type}"
+            raise SqlError("42804", message, location, f"give it the type of {parent.name}.{target.name}")
+    return positions, index
+
+
+def _key_encoder(table: Table, index: Index, positions: Sequence[int], other: Table, others: Sequence[int]) -> Any:
+    """Return a function from a value to its key prefix in `index`, or to None if no row of `table` can have it."""
+    prefix = table.index_prefix(index)
+    order = tuple_getter([positions.index(each) for each in index.entry_columns[: len(positions)]])
+    types = [table.columns[each].type for each in positions]
+    if types == [other.columns[each].type for each in others]:
+        return lambda value: prefix + encode_tuple(order(value))
+
+    def encode(value: Value) -> bytes | None:
+        converted = tuple(map(convert, value, types))
+        too_large = any(type(each) is int and each.bit_length() > 64 for each in converted)
+        return None if too_large or converted != value else prefix + encode_tuple(order(converted))
+
+    return encode
+
+
+class Link:
+    """A foreign key under one catalog version.
+
+    If the parent does not exist, it counts as empty. If it has no matching key, `problem` holds the error, which is
+    raised when a child needs a parent.
+    """
+
+    def __init__(self, child: Table, key: ForeignKey, parent: Table | None) -> None:
+        self.child, self.key, self.parent = child, key, parent
+        self.positions = child.positions_of(key.column_ids)
+        self.value_of = tuple_getter(self.positions)
+        self.parent_positions: tuple[int, ...] = ()
+        self.problem: SqlError | None = None
+        self._parent_key: Callable[[Value], bytes | None] | None = None
+        self._is_primary = True
+        if parent is not None:
+            try:
+                self.parent_positions, index = referenced_key(child, key, parent)
+            except SqlError as error:
+                self.problem = error
+            else:
+                self._parent_key = _key_encoder(parent, index, self.parent_positions, child, self.positions)
+                self._is_primary = index.is_primary
+
+    def values_to_check(self, values: Iterable[Value]) -> list[Value]:
+        """Return the distinct values that need a parent: those without NULL. Raises 23503 against MATCH FULL."""
+        distinct = dict.fromkeys(values)
+        if self.key.match_full:
+            for each in distinct:
+                if 0 < each.count(None) < len(each):
+                    raise self.violation(each, "mixes NULL with other values", "MATCH FULL allows all NULLs or none")
+        return [each for each in distinct if None not in each]
+
+    def violation(self, value: Value, problem: str, hint: str = "") -> SqlError:
+        """Return the 23503 error for a child's value."""
+        subject = f"foreign key {self.key.name} of table {self.child.name}"
+        message = f"key {format_key(self.child, self.positions, value)} {problem}, which violates {subject}"
+        return SqlError("23503", message, hint=hint)
+
+    def missing_parent(self, value: Value) -> SqlError:
+        """Return the error for a child whose value no parent has."""
+        hint = "" if self.parent is not None else f"table {self.key.parent} does not exist"
+        return self.violation(value, f"is not present in table {self.key.parent}", hint)
+
+    def still_referenced(self, value: Value) -> SqlError:
+        """Return the error for a parent that was deleted or changed although it has children."""
+        assert self.parent is not None, "only an existing table can lose rows"
+        key = format_key(self.parent, self.parent_positions, value)
+        message = (
+            f"key {key} of table {self.parent.name} is still referenced from table {self.child.name}, which violates "
+            f"foreign key {self.key.name}"
+        )
+        return SqlError("23503", message, hint="delete or change the referencing rows first")
+
+    def without_parent(self, values: Sequence[Value], transaction: KvTransaction) -> Coro[list[Value]]:
+        """Return those of `values` that no parent has."""
+        if self.problem is not None:
+            raise SqlError(self.problem.state, self.problem.message, hint=self.problem.hint)
+        if self._parent_key is None:
+            return list(values)
+        keys = {
+            value: key if self._is_primary else stored_key(key)
+            for value in values
+            if (key := self._parent_key(value)) is not None and not (self._is_primary and is_key_too_long(key))
+        }
+        stored = yield from get_values(transaction, list(keys.values()))
+        present = {value for value, row in zip(keys, stored, strict=True) if row is not None}
+        return [each for each in values if each not in present]
+
+    # -- Children ----------------------------------------------------------------------------------------------------
+
+    @cached_property
+    def child_index(self) -> Index | None:
+        """An index of the child that starts with the foreign key's columns, if there is one."""
+        width, columns = len(self.positions), set(self.positions)
+        return next((each for each in self.child.readable_indexes if set(each.columns[:width]) == columns), None)
+
+    @cached_property
+    def decode_children(self) -> RowDecoder:
+        """The decoder for whole rows of the child."""
+        return compile_decoder(self.child.layout, table_fields(self.child), None)
+
+    @cached_property
+    def _decode_child_keys(self) -> RowDecoder:
+        index, fields = self.child_index, table_fields(self.child)
+        assert index is not None, "only index entries hold keys"
+        stored = self.child.stored_columns(index)
+        key_fields = [replace(fields[each], position=stored.index(each)) for each in self.child.primary_key]
+        return compile_decoder(entry_layout(self.child, index), key_fields, None)
+
+    def read_children(self, values: Collection[Value], transaction: KvTransaction, sink: RowSink) -> Coro[None]:
+        """Pass the children that have one of `values` to `sink`, in batches. Without an index, this reads all rows."""
+        wanted, value_of, index = set(values), self.value_of, self.child_index
+
+        def select(pairs: KeyValues) -> None:
+            if rows := [row for row in self.decode_children(pairs, ()) if value_of(row) in wanted]:
+                sink(rows)
+
+        if index is None or len(wanted) > KEYS_MAX:
+            yield from scan_table(self.child, transaction, select)
+            return
+        parent = (self.parent, self.parent_positions) if self.parent_positions else (self.child, self.positions)
+        encode = _key_encoder(self.child, index, self.positions, *parent)
+        spans = sorted({prefix_span(prefix) for each in wanted if (prefix := encode(each)) is not None})
+        while spans:
+            batch, spans = spans[:LOOKUP_SPANS], spans[LOOKUP_SPANS:]
+            pages = yield from Gather(tuple(transaction.scan_page(start, end) for start, end in batch))
+            spans += [(page.resume_key, end) for page, (_, end) in zip(pages, batch, strict=True) if page.resume_key]
+            pairs = [pair for page in pages for pair in page.rows]
+            if not index.is_primary:
+                keys = [self.child.prefix + encode_tuple(each) for each in self._decode_child_keys(pairs, ())]
+                pairs = yield from read_rows(keys, transaction)
+            select(pairs)
+
+
+def read_rows(keys: Sequence[bytes], transaction: KvTransaction) -> Coro[list[tuple[bytes, bytes]]]:
+    """Return the key-value pairs of those `keys` that exist."""
+    stored = (yield from get_values(transaction, keys)) if keys else []
+    return [(key, row) for key, row in zip(keys, stored, strict=True) if row is not None]
+
+
+def scan_table(table: Table, transaction: KvTransaction, sink: Callable[[KeyValues], bool | None]) -> Coro[bool]:
+    """Pass the stored rows of a table to `sink`, page by page, until it returns True. Returns whether it did."""
+    start: bytes | None = table.prefix
+    while start is not None:
+        page = yield from transaction.scan_page(start, prefix_end(table.prefix))
+        if sink(page.rows):
+            return True
+        start = page.resume_key
+    return False
+
+
+@dataclass(frozen=True, slots=True)
+class TableLinks:
+    """The foreign keys of a table, and those that reference it."""
+
+    to_parents: tuple[Link, ...]
+    to_children: tuple[Link, ...]
+
+
+def table_links(table: Table, schema: Schema, transaction: KvTransaction) -> Coro[TableLinks]:
+    """Return the links of a table, which are cached with the schema."""
+    links: TableLinks | None = schema.links.get(table.name) if schema.caching else None
+    if links is None:
+        to_parents = []
+        for key in table.foreign_keys:
+            to_parents.append(Link(table, key, (yield from schema.table(transaction, key.parent))))
+        to_children = [Link(*each, table) for each in (yield from schema.referencing(transaction, table.name))]
+        links = TableLinks(tuple(to_parents), tuple(each for each in to_children if each.problem is None))
+        schema.links[table.name] = links
+    return links

@@ -1,0 +1,90 @@
+"""The rules for writing to columns: conversion, NOT NULL, constant defaults, and what an update has to maintain."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.values import fit_numeric
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import assignment_cast
+from argosy.sql.planner.check_constraints import plan_checks
+from argosy.sql.storage.catalog import Column, Index, Table
+from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.row_encoding import row_layout
+
+
+def plan_row_update(
+    table: Table, fields: Sequence[Field], assigned: Mapping[int, Expression]
+) -> tuple[plan.Update, tuple[Expression, ...]]:
+    """Plan the assignment of new values to a row that has `fields`. Returns an Update, and the row of its source."""
+    changed = {*assigned, *(position for position, each in enumerate(table.columns) if each.generated)}
+    indexes = tuple(each for each in table.indexes if not changed.isdisjoint(each.source_columns))
+    # The old values of a foreign key show whether it changes, and so whether its parent has to be read.
+    keys = (table.positions_of(each.column_ids) for each in table.foreign_keys)
+    referencing = (position for each in keys if not changed.isdisjoint(each) for position in each)
+    old_positions = tuple(dict.fromkeys((*old_column_positions(table, indexes), *referencing)))
+    row = (*(fields[each] for each in old_positions), *(assigned.get(i, field) for i, field in enumerate(fields)))
+    return plan.Update(table, None, old_positions, indexes, plan_checks(table, changed)), row
+
+
+def generated_column_error(column: Column, location: int, identity_hint: str) -> SqlError:
+    """Return the error for a value that is written to a generated column or to an identity that is GENERATED ALWAYS."""
+    hint = "leave it out or write DEFAULT" + (f", {identity_hint}" if column.identity else "")
+    return SqlError("428C9", f"column {column.name} is always generated, so it cannot be given a value", location, hint)
+
+
+def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, ...]:
+    """Return the positions of the old values that a write needs: the primary key, then the index columns."""
+    return tuple(
+        dict.fromkeys((*table.primary_key, *(position for each in indexes for position in each.source_columns)))
+    )
+
+
+def column_position(table: Table, column: ast.Column) -> int:
+    """Return the position of a column in `table`. Raises 42703 if it does not exist."""
+    for position, each in enumerate(table.visible_columns):
+        if each.name == column.name:
+            return position
+    raise SqlError("42703", f"column {column.name} does not exist in table {table.name}", column.location)
+
+
+def coerce_to_column(column: Column, value: Expression, location: int) -> Expression:
+    """Convert `value` to the column's type and precision, and enforce NOT NULL."""
+    expression = assignment_cast(value, column.type, f"column {column.name}", location)
+    if column.digits:
+
+        def fit(number: Any, digits: int = column.digits, scale: int = column.scale) -> Any:
+            return fit_numeric(number, digits, scale)
+
+        expression = Operation(
+            f"fit_{column.digits}_{column.scale}", (expression,), column.type, expression.nullable, fit
+        )
+    return enforce_not_null(column, expression)
+
+
+def enforce_not_null(column: Column, value: Expression) -> Expression:
+    """Wrap `value` so that a NULL raises 23502 if the column is NOT NULL."""
+    if not column.not_null or not value.nullable:
+        return value
+
+    def refuse(_: bool) -> None:
+        raise SqlError("23502", f"column {column.name} cannot be NULL")
+
+    violation = Operation("refuse_null", (Constant(True, value.type),), value.type, False, refuse)
+    return Operation("coalesce", (value, violation), value.type, False)
+
+
+def column_default(column: Column) -> Constant:
+    """Return the column's default value, or NULL if it has none."""
+    if not column.default:
+        return Constant(None, column.type)
+    field = Field(column.name, column.type, True, position=0)
+    ((value,),) = compile_decoder(row_layout((column.type,)), (field,), None)([(b"", column.default)], ())
+    return Constant(value, column.type)
+
+
+def output_fields(row: Sequence[Expression]) -> tuple[Field, ...]:
+    """Return new fields for the values of a planned row."""
+    return tuple(Field(f"c{position}", each.type, each.nullable) for position, each in enumerate(row))

@@ -1,0 +1,110 @@
+"""Planning of the complete rows of an INSERT, from the given values, the defaults and the generated values."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.columns import coerce_to_column, column_position, generated_column_error, output_fields
+from argosy.sql.planner.stored.defaults import bind_default, default_sequence
+from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.storage.catalog import Table
+
+
+class InsertRows:
+    """The planner for the source of one INSERT.
+
+    A value that needs a counter is planned as NULL, and the executor fills it in. `generated` lists those columns.
+    """
+
+    def __init__(self, statement: ast.Insert, table: Table, context: PlanContext) -> None:
+        self._statement = statement
+        self._table = table
+        self._context = context
+        # INSERT OR IGNORE skips a row with a forbidden NULL, which is left to the executor.
+        ignore = statement.alternative == "ignore"
+        self._columns = [replace(each, not_null=False) if ignore else each for each in table.columns]
+        self._defaults: dict[int, Expression] = {}
+        self._generated: dict[int, plan.GeneratedValue] = {}
+        self._given: Sequence[int] = ()
+
+    @property
+    def generated(self) -> tuple[plan.GeneratedValue, ...]:
+        """The columns in which the planned rows can have a NULL that stands for a generated value."""
+        return tuple(self._generated.values())
+
+    def build(self) -> plan.Values | plan.Project:
+        """Return the plan that produces the rows."""
+        statement = self._statement
+        if statement.query is not None:
+            query, location = self._context.plan_query(self._context, statement.query, None), statement.table.location
+            self._given = self._target_positions(len(query.columns))
+            _check_width(len(query.columns), len(self._given), location)
+            row = self._full_row(dict(zip(self._given, query.root.fields, strict=True)), location)
+            return plan.Project(query.root, row, output_fields(row))
+        self._given = self._target_positions(len(statement.rows[0]))
+        clause, rows = ClauseBinder(self._context, Scope()), []
+        for cells in statement.rows:
+            location = cells[0].location if cells else -1
+            _check_width(len(cells), len(self._given), location)
+            pairs = zip(self._given, cells, strict=True)
+            values = {position: clause.bind(cell) for position, cell in pairs if not isinstance(cell, ast.Default)}
+            rows.append(self._full_row(values, location))
+        return plan.Values(output_fields(rows[0]), tuple(rows))
+
+    def _target_positions(self, width: int) -> Sequence[int]:
+        """Return the columns that get values. Without a list, generated columns may be left out, as in SQLite."""
+        names, columns = self._statement.columns, self._table.visible_columns
+        if names is None:
+            return []
+        if not names:
+            stored = [position for position, each in enumerate(columns) if not each.generated]
+            return stored if width == len(stored) else range(len(columns))
+        positions = [column_position(self._table, each) for each in names]
+        if len(set(positions)) != len(positions):
+            raise SqlError("42701", "INSERT lists a column more than once", names[0].location)
+        return positions
+
+    def _full_row(self, values: Mapping[int, Expression], location: int) -> tuple[Expression, ...]:
+        return tuple(
+            self._given_value(position, values[position], location) if position in values else self._default(position)
+            for position in range(len(self._columns))
+        )
+
+    def _given_value(self, position: int, value: Expression, location: int) -> Expression:
+        column, statement = self._columns[position], self._statement
+        if column.identity and statement.overriding == "user":
+            return self._default(position)
+        if column.generated or (column.identity == "always" and not statement.overriding):
+            raise generated_column_error(column, location, "or add OVERRIDING SYSTEM VALUE before the values")
+        if value.nullable and position == self._table.generated_key:
+            self._default(position)
+            return coerce_to_column(replace(column, not_null=False), value, location)
+        if value.nullable and statement.alternative == "replace" and column.not_null:
+            value = coerce_to_column(replace(column, not_null=False), value, location)
+            return Operation("coalesce", (value, bind_default(column, self._context)), column.type, False)
+        return coerce_to_column(column, value, location)
+
+    def _default(self, position: int) -> Expression:
+        if position not in self._defaults:
+            column = self._columns[position]
+            sequence, is_row_key = default_sequence(column), position == self._table.generated_key
+            # A NULL can stand for the next value only where no row can be given a NULL of its own.
+            unambiguous = column.not_null or position not in self._given
+            fits = column.type is Type.INTEGER and (not column.declared or sequence == column.sequence)
+            if is_row_key or (sequence and unambiguous and fits):
+                self._generated[position] = plan.GeneratedValue(position, sequence, is_row_key)
+            is_filled = position in self._generated or column.generated
+            self._defaults[position] = Constant(None, column.type) if is_filled else bind_default(column, self._context)
+        return self._defaults[position]
+
+
+def _check_width(actual: int, expected: int, location: int) -> None:
+    if actual != expected:
+        raise SqlError(
+            "21000", f"number of values ({actual}) does not match the number of target columns ({expected})", location
+        )

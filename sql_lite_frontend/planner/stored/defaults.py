@@ -1,0 +1,92 @@
+"""Binding of column defaults and generated columns, and the sequence names that defaults contain."""
+
+import re
+from collections.abc import Callable
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.expression.compiler import Rows, compile_projection
+from argosy.sql.expression.nodes import Expression
+from argosy.sql.parser import ast
+from argosy.sql.planner.binder import Scope, cast
+from argosy.sql.planner.columns import coerce_to_column, column_default, enforce_not_null
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.storage.catalog import Column, Table
+
+_NAME = r'"(?:[^"]|"")+"|[^".\s]+'
+_QUALIFIED_NAME = re.compile(rf"\s*(?:({_NAME})\s*\.\s*)?({_NAME})\s*")
+_PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*")
+
+
+def object_name(text: str) -> str:
+    """Return the name in a text such as `public."Order_id_seq"`, which follows the rules for names in SQL."""
+    match = _QUALIFIED_NAME.fullmatch(text)
+    if match is None or (match[1] and _unquote(match[1]) not in ("public", "main")):
+        raise SqlError("42P01", f"{text[:80]!r} is not the name of a table or sequence")
+    return _unquote(match[2])
+
+
+def _unquote(name: str) -> str:
+    return name[1:-1].replace('""', '"') if name.startswith('"') else name.lower()
+
+
+def quoted_name(name: str) -> str:
+    """Return the text for which `object_name` returns `name`."""
+    return name if _PLAIN_NAME.fullmatch(name) else '"' + name.replace('"', '""') + '"'
+
+
+def nextval_text(sequence: str) -> str:
+    """Return the default of a column that draws from a sequence."""
+    return "nextval('" + quoted_name(sequence).replace("'", "''") + "')"
+
+
+def nextval_sequence(node: object) -> str:
+    """Return the name of the sequence if the AST expression is `nextval` of a literal, or else an empty string."""
+    if not isinstance(node, ast.Call) or node.name != "nextval" or len(node.arguments) != 1:
+        return ""
+    (argument,) = node.arguments
+    while isinstance(argument, ast.Cast):
+        argument = argument.argument
+    return object_name(argument.value) if isinstance(argument, ast.Constant) and argument.type is Type.TEXT else ""
+
+
+def default_sequence(column: Column) -> str:
+    """Return the name of the sequence whose next value is the column's default, or an empty string."""
+    if column.identity or column.autoincrement:
+        return column.sequence
+    return nextval_sequence(parse_stored_expression(column.default_text)) if column.default_text else ""
+
+
+def coerce_default(column: Column, value: Expression, location: int) -> Expression:
+    """Convert a default to its column's type. Unlike a value in INSERT, any default can become TEXT."""
+    if column.type is Type.TEXT and value.type not in (Type.NULL, Type.BLOB):
+        value = cast(value, Type.TEXT, location)
+    return coerce_to_column(column, value, location)
+
+
+def bind_default(column: Column, context: PlanContext) -> Expression:
+    """Return the value of a column that a row leaves out. It raises 23502 if that is a forbidden NULL."""
+    text = nextval_text(column.sequence) if column.identity else column.default_text
+    if not text:
+        return enforce_not_null(column, column_default(column))
+    return coerce_default(column, ClauseBinder(context, Scope()).bind(parse_stored_expression(text)), -1)
+
+
+def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
+    """Return a function that computes the generated columns of complete rows, or None if the table has none."""
+    if not any(each.generated for each in table.columns):
+        return None
+    fields, steps = table_fields(table, table.name), []
+    for position, column in enumerate(table.columns):
+        if column.generated:
+            value = coerce_default(column, row_binder(fields).bind(parse_stored_expression(column.generated)), -1)
+            steps.append(compile_projection((*fields[:position], value, *fields[position + 1 :]), fields))
+
+    def compute(rows: Rows) -> Rows:
+        for step in steps:
+            rows = step(rows, ())
+        return rows
+
+    return compute

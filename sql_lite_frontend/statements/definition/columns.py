@@ -1,0 +1,94 @@
+"""Column descriptors from their definitions."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.executor.generation.keys import require_sequence
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.expression.compiler import compile_scalar
+from argosy.sql.expression.nodes import referenced_fields
+from argosy.sql.parser import ast
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.select import plan_query
+from argosy.sql.planner.stored.defaults import coerce_default, nextval_sequence, nextval_text
+from argosy.sql.planner.stored.expressions import row_binder
+from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.statements.definition.sequences import create_owned_sequence
+from argosy.sql.storage.catalog import Column, Schema, Table
+from argosy.sql.storage.catalog_writes import Rng
+from argosy.sql.storage.row_decoder import encode_constant
+
+# The primary key of a table that declares none. Its name appears only in messages.
+ROW_ID_COLUMN = Column("row id", Type.INTEGER, True, hidden=True)
+
+
+def build_column(table: Table, definition: ast.ColumnDef, state: TransactionState, rng: Rng) -> Coro[Column]:
+    """Return a new column for `table`, and create the sequence that it owns, if any."""
+    column = Column(
+        definition.name,
+        definition.type,
+        definition.not_null,
+        digits=definition.digits,
+        scale=definition.scale,
+        declared=definition.declared,
+        generated=definition.generated_text,
+    )
+    if definition.default is not None:
+        return (
+            yield from with_default(column, definition.default, definition.default_text, state, definition.location)
+        )
+    if definition.generation in ("", "expression"):
+        return column
+    options, location = definition.sequence_options, definition.location
+    return (yield from with_sequence(table, column, definition.generation, options, state, rng, location))
+
+
+def with_default(column: Column, default: Any, text: str, state: TransactionState, location: int) -> Coro[Column]:
+    """Return the column with a default, given as an AST and as text. A constant one is stored as its value."""
+    context = PlanContext({}, (), {}, plan_query)
+    value = coerce_default(column, ClauseBinder(context, Scope()).bind(default), location)
+    if not context.extra_params:
+        return replace(column, default=encode_constant(column.type, compile_scalar(value)(())), default_text="")
+    if sequence := nextval_sequence(default):
+        yield from require_sequence(sequence, Schema(caching=False), state.transaction)
+        text = nextval_text(sequence)
+    return replace(column, default=b"", default_text=text)
+
+
+def with_sequence(
+    table: Table,
+    column: Column,
+    generation: str,
+    options: ast.SequenceOptions,
+    state: TransactionState,
+    rng: Rng,
+    location: int = -1,
+) -> Coro[Column]:
+    """Return the column with a new sequence of its own. `generation` is as in `ast.ColumnDef`."""
+    if column.type is not Type.INTEGER:
+        raise SqlError("42P16", f"column {column.name} draws from a sequence, so it must be an integer", location)
+    name = yield from create_owned_sequence(table, column, options, state, rng)
+    column = replace(column, not_null=True, sequence=name)
+    if generation == "serial":
+        return replace(column, default_text=nextval_text(name))
+    return (
+        replace(column, autoincrement=True) if generation == "autoincrement" else replace(column, identity=generation)
+    )
+
+
+def check_generated_columns(table: Table, definitions: Sequence[ast.ColumnDef]) -> None:
+    """Check the expressions of new generated columns. Each may use the generated columns before it, but no other."""
+    fields = table_fields(table, table.name)
+    for each in definitions:
+        if each.generated is not None:
+            position = [column.name for column in table.columns].index(each.name)
+            value = coerce_default(table.columns[position], row_binder(fields).bind(each.generated), each.location)
+            for field in referenced_fields(value):
+                if field.position >= position and table.columns[field.position].generated:
+                    message = f"generated column {each.name} cannot use {field.name}, which is not computed before it"
+                    raise SqlError("42P16", message, each.location)

@@ -1,0 +1,97 @@
+"""The definition of foreign keys, the check of existing rows, and SET CONSTRAINTS."""
+
+from dataclasses import replace
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import FOREIGN_KEYS_MAX
+from argosy.sql.executor.references.enforcement import enforces_foreign_keys, run_deferred_checks
+from argosy.sql.executor.references.links import Link, referenced_key, scan_table
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.parser import ast
+from argosy.sql.statements.table import column_positions
+from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
+from argosy.sql.storage.row_decoder import KeyValues
+from argosy.txn.client.transaction import KvTransaction
+
+
+def add_foreign_key(table: Table, definition: ast.ForeignKeyDef, state: TransactionState) -> Coro[Table]:
+    """Return `table` with the foreign key added as its last, naming it if necessary. Existing rows are not checked.
+
+    The parent need not exist yet. If it does and foreign keys are on, it must have a matching key, or this raises
+    42703, 42830 or 42804.
+    """
+    location, parent_name = definition.parent.location, definition.parent.name
+    if len(table.foreign_keys) == FOREIGN_KEYS_MAX:
+        raise SqlError("54000", f"a table can have at most {FOREIGN_KEYS_MAX} foreign keys", location)
+    positions = column_positions([each.name for each in table.visible_columns], definition.columns, "a foreign key")
+    if definition.name and definition.name in table.constraint_names:
+        raise SqlError("42710", f"constraint {definition.name} already exists on table {table.name}", location)
+    names = (table.constraint_name(positions, "fkey", count) for count in range(len(table.constraint_names) + 1))
+    key = ForeignKey(
+        definition.name or next(each for each in names if each not in table.constraint_names),
+        tuple(table.columns[each].id for each in positions),
+        parent_name,
+        tuple(each.name for each in definition.parent_columns),
+        definition.on_delete,
+        definition.on_update,
+        definition.match_full,
+        definition.deferrable,
+        definition.initially_deferred,
+    )
+    _check_actions(table, positions, key, location)
+    if enforces_foreign_keys(state):
+        parent = yield from _parent_of(table, key, state.transaction)
+        if parent is not None:
+            referenced_key(table, key, parent, location)
+        elif kind := (yield from Schema(caching=False).kind_of(state.transaction, parent_name)):
+            raise SqlError("42809", f"a foreign key cannot reference {kind} {parent_name}", location)
+    return replace(table, foreign_keys=(*table.foreign_keys, key))
+
+
+def _check_actions(table: Table, positions: tuple[int, ...], key: ForeignKey, location: int) -> None:
+    if key.parent_columns and len(key.parent_columns) != len(positions):
+        message = f"foreign key {key.name} has {len(positions)} columns but references {len(key.parent_columns)}"
+        raise SqlError("42830", message, location)
+    assigns = key.on_update not in ("no action", "restrict") or key.on_delete.startswith("set")
+    if assigns and any(table.columns[each].generated for each in positions):
+        raise SqlError("42830", f"an action of foreign key {key.name} would assign to a generated column", location)
+
+
+def _parent_of(table: Table, key: ForeignKey, transaction: KvTransaction) -> Coro[Table | None]:
+    return table if key.parent == table.name else (yield from Schema(caching=False).table(transaction, key.parent))
+
+
+def check_references(table: Table, key: ForeignKey, rows: Rows, transaction: KvTransaction) -> Coro[None]:
+    """Check a batch of complete rows of `table` against one of its foreign keys. Raises 23503 or 42830."""
+    link = Link(table, key, (yield from _parent_of(table, key, transaction)))
+    values = link.values_to_check(map(link.value_of, rows))
+    if values and (missing := (yield from link.without_parent(values, transaction))):
+        raise link.missing_parent(missing[0])
+
+
+def has_references(child: Table, key: ForeignKey, transaction: KvTransaction) -> Coro[bool]:
+    """Return whether a row of `child` references a parent through `key`."""
+    link = Link(child, key, None)
+
+    def is_referencing(pairs: KeyValues) -> bool:
+        return any(None not in link.value_of(row) for row in link.decode_children(pairs, ()))
+
+    return (yield from scan_table(child, transaction, is_referencing))
+
+
+def set_constraints(statement: ast.SetConstraints, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Execute SET CONSTRAINTS. The checks that become immediate run now. Raises 42704, 42809 or 23503."""
+    modes = {"": statement.deferred}
+    if statement.names:
+        tables = yield from all_tables(state.transaction)
+        for name in statement.names:
+            if not any(name in each.constraint_names for each in tables):
+                raise SqlError("42704", f"constraint {name} does not exist")
+            deferrable = any(key.name == name and key.deferrable for each in tables for key in each.foreign_keys)
+            if statement.deferred and not deferrable:
+                raise SqlError("42809", f"constraint {name} is not deferrable", hint="declare it DEFERRABLE")
+        modes = {**state.modes.deferred_constraints, **dict.fromkeys(statement.names, statement.deferred)}
+    state.modes = replace(state.modes, deferred_constraints=modes)
+    yield from run_deferred_checks(schema, state, at_commit=False)

@@ -1,0 +1,204 @@
+"""CREATE, ALTER and DROP SEQUENCE, and the sequences that columns own.
+
+A counter is written outside the transaction that defines its sequence. Its id is therefore random, so that it is not
+used again after a rollback, and RESTART gives the sequence a new counter, so that a rollback brings back the old one.
+"""
+
+from dataclasses import replace
+from itertools import count
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
+from argosy.sql.executor.generation.keys import require_sequence
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser import ast
+from argosy.sql.planner.columns import column_position
+from argosy.sql.planner.stored.defaults import default_sequence, nextval_text
+from argosy.sql.storage.catalog import Column, Schema, Sequence, Table, all_tables
+from argosy.sql.storage.catalog_writes import (
+    Rng,
+    allocate_id,
+    bump_catalog_version,
+    mark_dropped,
+    put_sequence,
+    put_table,
+)
+from argosy.sql.storage.key_encoding import sequence_counter_key, sequence_key
+
+TYPE_RANGES = {"SMALLINT": (-(2**15), 2**15 - 1), "INTEGER": (-(2**31), 2**31 - 1), "": (INTEGER_MIN, INTEGER_MAX)}
+
+
+def create_sequence(statement: ast.CreateSequence, state: TransactionState, rng: Rng) -> Coro[None]:
+    """Execute CREATE SEQUENCE. Raises 42P07 or 22023."""
+    name, options = statement.name.name, dict(statement.options)
+    if statement.if_not_exists and (yield from Schema(caching=False).kind_of(state.transaction, name)):
+        return
+    if "name" in options:
+        raise SqlError("42601", "SEQUENCE NAME is allowed only in an identity column", statement.name.location)
+    sequence = yield from _new_sequence(name, options, state, rng)
+    if "owner" in options:
+        sequence = yield from _set_owner(sequence, options["owner"], state, rng)
+    put_sequence(sequence, state.transaction, rng)
+
+
+def create_owned_sequence(
+    table: Table, column: Column, options: ast.SequenceOptions, state: TransactionState, rng: Rng
+) -> Coro[str]:
+    """Create the sequence of a column, and return its name. The caller stores that name in the column."""
+    settings = {"declared": "SMALLINT" if column.declared == "SMALLINT" else "", **dict(options)}
+    name, numbers = settings.get("name", ""), count()
+    while not name:
+        name = replace(table, columns=(column,)).constraint_name((0,), "seq", next(numbers))
+        if (yield from Schema(caching=False).kind_of(state.transaction, name)):
+            name = ""
+    sequence = yield from _new_sequence(name, settings, state, rng)
+    put_sequence(replace(sequence, owner_id=table.id), state.transaction, rng)
+    return sequence.name
+
+
+def _new_sequence(name: str, options: dict[str, Any], state: TransactionState, rng: Rng) -> Coro[Sequence]:
+    yield from _require_unused(name, state)
+    sequence = Sequence((yield from allocate_id(state.transaction)), name, counter_id=_new_counter_id(rng))
+    return _with_options(sequence, {"minimum": None, "maximum": None, "start": None, **options})
+
+
+def _require_unused(name: str, state: TransactionState) -> Coro[None]:
+    if kind := (yield from Schema(caching=False).kind_of(state.transaction, name)):
+        raise SqlError("42P07", f"{kind} {name} already exists")
+
+
+def _new_counter_id(rng: Rng) -> int:
+    return int(rng() * 2**31) << 32 | int(rng() * 2**32)
+
+
+def _with_options(sequence: Sequence, options: dict[str, Any]) -> Sequence:
+    """Apply the numeric options, where None selects the default. Raises 22023 if they contradict each other."""
+    values = {name: options.get(name, getattr(sequence, name)) for name in ("increment", "cycle", "cache", "declared")}
+    (low, high), ascending = TYPE_RANGES[values["declared"]], values["increment"] > 0
+    old_low, old_high = TYPE_RANGES[sequence.declared]
+    # A bound that was the limit of the old type becomes that of the new one.
+    minimum = options.get("minimum", low if sequence.minimum == old_low else sequence.minimum)
+    maximum = options.get("maximum", high if sequence.maximum == old_high else sequence.maximum)
+    minimum = (1 if ascending else low) if minimum is None else minimum
+    maximum = (high if ascending else -1) if maximum is None else maximum
+    start = options.get("start", sequence.start)
+    start = (minimum if ascending else maximum) if start is None else start
+    restart = options.get("restart", sequence.restart)
+    if not values["increment"] or values["cache"] < 1:
+        raise SqlError("22023", "INCREMENT must not be 0, and CACHE must be at least 1")
+    if not low <= minimum < maximum <= high:
+        raise SqlError("22023", f"MINVALUE ({minimum}) must be below MAXVALUE ({maximum}), within {low} to {high}")
+    for value in (start, options.get("restart")):
+        if value is not None and not minimum <= value <= maximum:
+            raise SqlError("22023", f"sequence {sequence.name} cannot start at {value}, outside {minimum} to {maximum}")
+    return replace(sequence, minimum=minimum, maximum=maximum, start=start, restart=restart, **values)
+
+
+def alter_sequence(statement: ast.AlterSequence, state: TransactionState, rng: Rng) -> Coro[None]:
+    """Execute ALTER SEQUENCE. Raises 42P01, 22023 and others."""
+    name, schema = statement.name.name, Schema(caching=False)
+    if statement.options and not (
+        statement.if_exists and (yield from schema.sequence(state.transaction, name)) is None
+    ):
+        yield from change_sequence(name, statement.options, state, rng)
+    elif not statement.if_exists:
+        yield from require_sequence(name, schema, state.transaction)
+
+
+def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionState, rng: Rng) -> Coro[None]:
+    """Apply options to a sequence. `(("restart", None),)` takes it back to its start."""
+    options, old = dict(changes), (yield from require_sequence(name, Schema(caching=False), state.transaction))
+    sequence = _with_options(old, options)
+    if "restart" in options:
+        _drop_counter(old, state)
+        sequence = replace(sequence, counter_id=_new_counter_id(rng))
+    elif sequence.start != old.start and old.restart is None:  # START alone does not move the sequence.
+        sequence = replace(sequence, restart=old.start)
+    if "owner" in options:
+        sequence = yield from _set_owner(sequence, options["owner"], state, rng)
+    if "name" in options:
+        yield from _require_unused(options["name"], state)
+        yield from _replace_in_columns(name, options["name"], state, rng)
+        state.transaction.delete(sequence_key(name))
+        sequence = replace(sequence, name=options["name"])
+    put_sequence(sequence, state.transaction, rng)
+
+
+def _set_owner(sequence: Sequence, owner: ast.Column | None, state: TransactionState, rng: Rng) -> Coro[Sequence]:
+    """Make a column, or none, the owner with which the sequence is dropped."""
+    transaction = state.transaction
+    for table in (yield from all_tables(transaction)) if sequence.owner_id else ():
+        for position, column in enumerate(table.columns):
+            if column.sequence == sequence.name:
+                _require_detachable(table, column)
+                put_table(_with_column(table, position, sequence=""), transaction, rng)
+    if owner is None:
+        return replace(sequence, owner_id=0)
+    new_owner = yield from Schema(caching=False).table(transaction, owner.table)
+    if new_owner is None:
+        raise SqlError("42P01", f"table {owner.table} does not exist", owner.location)
+    position = column_position(new_owner, owner)
+    if other := new_owner.columns[position].sequence:
+        message, hint = (
+            f"column {owner.name} already owns sequence {other}",
+            f"run ALTER SEQUENCE {other} OWNED BY NONE",
+        )
+        raise SqlError("0A000", message, owner.location, hint)
+    put_table(_with_column(new_owner, position, sequence=sequence.name), transaction, rng)
+    return replace(sequence, owner_id=new_owner.id)
+
+
+def _with_column(table: Table, position: int, **changes: Any) -> Table:
+    columns = table.columns
+    return replace(
+        table, columns=(*columns[:position], replace(columns[position], **changes), *columns[position + 1 :])
+    )
+
+
+def _require_detachable(table: Table, column: Column) -> None:
+    if column.identity or column.autoincrement:
+        message = f"sequence {column.sequence} is a part of column {column.name} of table {table.name}"
+        raise SqlError("2BP01", message, hint="drop the column or its identity instead")
+
+
+def _replace_in_columns(
+    name: str, new_name: str, state: TransactionState, rng: Rng, cascade: bool = True
+) -> Coro[None]:
+    """Make the columns that own or draw from a sequence use `new_name`, or nothing if that is empty. Raises 2BP01."""
+    for table in (yield from all_tables(state.transaction)):
+        changed = table
+        for position, column in enumerate(table.columns):
+            if column.sequence == name:
+                if not new_name:
+                    _require_detachable(table, column)
+                changed = _with_column(changed, position, sequence=new_name)
+            if column.default_text and default_sequence(column) == name:
+                if not cascade:
+                    message = f"the default of column {column.name} of table {table.name} uses sequence {name}"
+                    raise SqlError("2BP01", message, hint="use DROP SEQUENCE … CASCADE to drop that default too")
+                changed = _with_column(changed, position, default_text=new_name and nextval_text(new_name))
+        if changed is not table:
+            put_table(changed, state.transaction, rng)
+
+
+def drop_sequences(statement: ast.DropSequence, state: TransactionState, rng: Rng) -> Coro[None]:
+    """Execute DROP SEQUENCE. Raises 42P01 or 2BP01."""
+    for each in statement.names:
+        if not statement.if_exists or (yield from Schema(caching=False).sequence(state.transaction, each.name)):
+            yield from drop_sequence(each.name, statement.cascade, state, rng)
+
+
+def drop_sequence(name: str, cascade: bool, state: TransactionState, rng: Rng) -> Coro[None]:
+    """Drop a sequence. To drop it with its owner, remove the owner from the catalog first. Raises 42P01 or 2BP01."""
+    sequence = yield from require_sequence(name, Schema(caching=False), state.transaction)
+    yield from _replace_in_columns(name, "", state, rng, cascade)
+    state.transaction.delete(sequence_key(name))
+    _drop_counter(sequence, state)
+    bump_catalog_version(state.transaction, rng)
+
+
+def _drop_counter(sequence: Sequence, state: TransactionState) -> None:
+    mark_dropped(sequence_counter_key(sequence.counter_id), state.transaction)
+    state.schedule(needs_cleanup=True)

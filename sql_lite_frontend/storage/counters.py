@@ -1,0 +1,235 @@
+"""Counters, from which sequences and row ids draw their values.
+
+A counter is one key, which only short transactions of its own write. A statement's transaction never reads it, so
+inserts do not conflict over it. An engine reserves a *block* of values and hands them out from memory. A value is
+handed out only after its reservation has committed, so no two callers get the same one.
+
+Blocks start with the values that are needed and grow with use. Light use therefore leaves no gaps. The unused end of a
+block can be given back as long as the counter is as its reservation left it.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import NamedTuple, TypeVar
+
+from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.values import INTEGER_MAX
+from argosy.sql.storage.descriptors import Sequence, Table
+from argosy.sql.storage.key_encoding import row_counter_key, sequence_counter_key
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+
+T = TypeVar("T")
+EXACT_RESERVATIONS = 16  # An engine's first reservations from a counter take no more values than are needed.
+SPARE_VALUES_MIN, SPARE_VALUES_MAX = 16, 1_024
+GIVE_BACK_SECONDS = 1.0  # Closing a connection must not wait long for a cluster that is down.
+BLOCKS_MAX = 4_096  # counters for which an engine keeps a block
+
+
+class Position(NamedTuple):
+    """The stored state of a counter. `used` means that `value` is taken, and otherwise it is the next value.
+
+    `epoch` counts the calls of `setval`. A block of an earlier epoch must not be used.
+    """
+
+    epoch: int
+    value: int
+    used: bool
+
+    def encode(self) -> bytes:
+        """Return the stored form."""
+        return encode_plain(tuple(self))
+
+
+@dataclass(frozen=True, slots=True)
+class Counter:
+    """The definition of a counter. `label` names it in errors, and `settable` means that `setval` can change it."""
+
+    key: bytes
+    label: str
+    first: int = 1
+    increment: int = 1
+    minimum: int = 1
+    maximum: int = INTEGER_MAX
+    cycle: bool = False
+    settable: bool = False
+
+    def decode(self, stored: bytes | None) -> Position:
+        """Return the position that the counter's key holds."""
+        return Position(0, self.first, False) if stored is None else Position(*decode_plain(stored))
+
+    def has_after(self, value: int) -> bool:
+        """Return whether another value follows `value`."""
+        return self.cycle or self.minimum <= value + self.increment <= self.maximum
+
+    def values_after(self, position: Position, count: int, floor: int | None = None) -> range:
+        """Return the next 1 to `count` values, all above `floor`. Raises 2200H if there is none."""
+        step = self.increment
+        first = position.value + step * position.used
+        first = first if floor is None else max(first, floor + 1)
+        start, limit = (self.minimum, self.maximum) if step > 0 else (self.maximum, self.minimum)
+        if not self.minimum <= first <= self.maximum:
+            if not self.cycle:
+                raise SqlError("2200H", f"{self.label} has reached its limit of {limit}")
+            first = start
+        return range(first, first + step * min(count, (limit - first) // step + 1), step)
+
+
+def sequence_counter(sequence: Sequence) -> Counter:
+    """Return the counter of a sequence."""
+    return Counter(
+        sequence_counter_key(sequence.counter_id),
+        f"sequence {sequence.name}",
+        sequence.start if sequence.restart is None else sequence.restart,
+        sequence.increment,
+        sequence.minimum,
+        sequence.maximum,
+        sequence.cycle,
+        settable=True,
+    )
+
+
+def row_counter(table: Table) -> Counter:
+    """Return the counter for the generated keys of a table that has no sequence."""
+    return Counter(row_counter_key(table.storage_id), f"the key of table {table.name}")
+
+
+@dataclass(slots=True)
+class _Block:
+    """The unused `values` of a reservation, which left the counter at `position`."""
+
+    counter: Counter
+    position: Position
+    values: range
+
+    def unreserved(self, position: Position) -> Position:
+        """Return the counter's `position` without the unused values, if no other reservation has followed."""
+        return (
+            Position(position.epoch, self.values[0], False) if self.values and position == self.position else position
+        )
+
+
+class Counters:
+    """The blocks of one engine, which its sessions share. Other sessions can run whenever a method waits."""
+
+    def __init__(self, database: KvDatabase) -> None:
+        self._database = database
+        self._blocks: dict[bytes, _Block] = {}
+        self._reservations: dict[bytes, int] = {}
+
+    @property
+    def has_unused(self) -> bool:
+        """Whether `give_back` has anything to do."""
+        return any(each.values for each in list(self._blocks.values()))
+
+    def take(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
+        """Return 1 to `count` values that no one else gets. Raises 2200H, Aborted or Unavailable.
+
+        `floor` is the highest key of a table that also gets explicit keys. The values are above it, unless it may come
+        from another engine's block. Two engines would otherwise make each other discard their blocks.
+        """
+        block = self._blocks.get(counter.key)
+        if block is not None and block.values and block.counter == counter:
+            overtaken = floor is not None and floor >= block.values[-1]
+            position = (yield from self._read(counter)) if counter.settable or overtaken else block.position
+            if floor is not None and block.values and (floor <= block.values[-1] or floor > position.value):
+                block.values = block.values[max(0, floor + 1 - block.values[0]) :]
+            if block.values and position.epoch == block.position.epoch:
+                values, block.values = block.values[:count], block.values[count:]
+                return values
+        return (yield from self._reserve(counter, count, floor))
+
+    def put_back(self, counter: Counter, values: range) -> None:
+        """Return values that were taken and not used, if they still precede those of the block."""
+        block = self._blocks.get(counter.key)
+        if block is None or block.counter != counter or not values:
+            return
+        if values[-1] + values.step == block.values.start:
+            block.values = range(values.start, block.values.stop, values.step)
+
+    def position(self, counter: Counter) -> Coro[Position]:
+        """Return the counter's position, not counting this engine's unused values."""
+        position = yield from self._read(counter)
+        block = self._blocks.get(counter.key)
+        return position if block is None else block.unreserved(position)
+
+    def set(self, counter: Counter, value: int, used: bool) -> Coro[None]:
+        """Move the counter, and invalidate the blocks of all engines. A rollback does not undo this."""
+
+        def move(transaction: KvTransaction) -> Coro[None]:
+            epoch = counter.decode((yield from transaction.get(counter.key))).epoch
+            transaction.put(counter.key, Position(epoch + 1, value, used).encode())
+
+        self._detach(counter.key)
+        yield from self._run(move)
+
+    def give_back(self) -> Coro[None]:
+        """Return all unused values to their counters, so that the next engine continues without a gap."""
+        unused = [each for each in map(self._detach, list(self._blocks)) if each is not None and each.values]
+
+        def restore(transaction: KvTransaction) -> Coro[None]:
+            stored = yield from transaction.get_many([each.counter.key for each in unused])
+            for block, value in zip(unused, stored, strict=True):
+                if value == block.position.encode():
+                    transaction.put(block.counter.key, block.unreserved(block.position).encode())
+
+        database = self._database.with_keyspace(SQL_SPACE)
+        database.timeout = GIVE_BACK_SECONDS
+        with suppress(Aborted, OutcomeUnknown, Unavailable):  # The values are then skipped.
+            yield from database.run(restore)
+
+    def _read(self, counter: Counter) -> Coro[Position]:
+        return counter.decode((yield from self._database.get(counter.key)))
+
+    def _reserve(self, counter: Counter, count: int, floor: int | None) -> Coro[range]:
+        """Reserve a new block, and return its first 1 to `count` values."""
+        key, old, attempts = counter.key, self._detach(counter.key), 0
+
+        def advance(transaction: KvTransaction) -> Coro[_Block]:
+            nonlocal attempts
+            attempts += 1
+            if attempts > 1:  # The counter is contended, so come back to it less often.
+                self._reservations[key] = max(self._reservations.get(key, 0), EXACT_RESERVATIONS) + 1
+            position = counter.decode((yield from transaction.get(key)))
+            position = position if old is None else old.unreserved(position)
+            values = counter.values_after(position, count + self._spare_values(key), floor)
+            position = Position(position.epoch, values[-1], True)
+            transaction.put(key, position.encode())
+            return _Block(counter, position, values)
+
+        block = yield from self._run(advance)
+        self._reservations[key] = self._reservations.get(key, 0) + 1
+        values, block.values = block.values[:count], block.values[count:]
+        # Of two concurrent reservations, keep the later one, so that each session sees its values in order.
+        other = self._blocks.get(key)
+        if other is None or (other.position.value - block.position.value) * counter.increment < 0:
+            self._blocks[key] = block
+        if len(self._blocks) > BLOCKS_MAX:
+            oldest = next(iter(self._blocks))
+            del self._blocks[oldest]
+            self._reservations.pop(oldest, None)
+        return values
+
+    def _detach(self, key: bytes) -> _Block | None:
+        """Remove a counter's block and return it. No session can draw from it any more."""
+        block = self._blocks.pop(key, None)
+        if block is None:
+            return None
+        values, block.values = block.values, range(0)
+        return _Block(block.counter, block.position, values)
+
+    def _spare_values(self, key: bytes) -> int:
+        doublings = self._reservations.get(key, 0) - EXACT_RESERVATIONS
+        return 0 if doublings < 0 else min(SPARE_VALUES_MIN << min(doublings, 16), SPARE_VALUES_MAX)
+
+    def _run(self, body: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
+        """Run a counter's transaction. Its unknown outcome must not be mistaken for that of the statement."""
+        try:
+            return (yield from self._database.run(body))
+        except OutcomeUnknown as error:
+            raise Unavailable(f"a sequence could not be updated, so the statement was not executed: {error}") from error

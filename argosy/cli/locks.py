@@ -17,7 +17,7 @@ from argosy.cli.support.options import CREATE_DATA_HELP, Command, StrictFloatRan
 from argosy.cli.support.supervised import SIGNAL_EXIT_BASE, SupervisedCommand, handling_signals
 from argosy.cli.support.target import Target
 from argosy.txn.leases.client import SHARED_TTL_SECONDS
-from argosy.txn.leases.records import TTL_SECONDS_MIN
+from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import LeaseExpired
 from argosy.txn.recipes.election import Leader
 from argosy.txn.recipes.names import COUNT_MAX, ELECTION, LOCK, check_entry_value, name_prefix

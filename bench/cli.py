@@ -281,6 +281,24 @@ def sql(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: chain.from_iterable(run(seconds, runs, seed, progress)))
 
 
+@main.command(short_help="Compare TPC-H-like queries with SQLite.")
+@click.option(
+    "--scale", default=0.01, type=StrictFloatRange(0.001, 0.5), help="Generate this share of 6 million items."
+)
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each query this many times.")
+@seed_option
+@json_option
+def tpch(scale: float, runs: int, seed: int, as_json: bool) -> None:
+    """Compare the CPU time of 22 analytical queries in an embedded database with that in SQLite.
+
+    The schema, the data and the queries are modelled on TPC-H, but this is not the official benchmark. Every result is
+    checked against SQLite's.
+    """
+    from argosy.bench.scenarios.local.tpch.scenario import run
+
+    run_and_print(as_json, lambda progress: run(scale, runs, seed, progress))
+
+
 @main.command(short_help="Measure transactions that span two ranges.")
 @click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
 @click.option("--clients", default=64, type=click.IntRange(1, 1024), help="Run this many concurrent clients.")

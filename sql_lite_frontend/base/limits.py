@@ -41,7 +41,8 @@ LOOKUP_KEYS = 256  # keys per batched lookup
 LOOKUP_SPANS = 64  # spans that a lookup join reads concurrently
 LOOKUP_ROWS = 1_000  # most rows on one side of a join for which the other side is looked up instead of scanned
 FEW_LOOKUPS = 32  # So many keys are looked up even in a small table, which keeps the read set narrow.
-KEY_LOOKUP_COST, SPAN_LOOKUP_COST = 4, 80  # reading one key or one short span, in scanned rows
+KEY_LOOKUP_COST, SPAN_LOOKUP_COST = 3, 20  # reading one key or one short span, in scanned rows
+CACHED_TABLE_ROWS_MAX = 500_000  # largest table that a correlated subquery caches although it could look rows up
 LOOKUP_CACHE_SIZE = 50_000  # unique keys whose rows a lookup join caches
 SPANS_MAX = 1_000  # spans per scan
 # Most values of a subquery that are looked up by key. Beyond that the table is scanned, since it may have fewer rows.

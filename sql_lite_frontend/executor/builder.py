@@ -9,7 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.join import build_join
-from argosy.sql.executor.materialize import build_materialize, fallback_scan
+from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
 from argosy.sql.executor.operators import (
     ExecutionContext,
     OperatorFactory,
@@ -237,6 +237,8 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             return build_sort(node, source)
         case plan.Window():
             return build_window(node, source)
+        case plan.AdaptiveScan():
+            return build_adaptive_scan(node, source, build_operator(node.cached, instrument))
         case plan.DistinctOn():
             return build_distinct_on(node, source)
         case plan.Limit():

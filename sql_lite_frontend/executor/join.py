@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import islice
 from math import inf
 from typing import Any
@@ -30,7 +31,9 @@ from argosy.sql.executor.query.block_join import BlockJoin, CompiledJoin, RowsBy
 from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan, ScanDecoder
 from argosy.sql.executor.spill.workspace import estimate_row_bytes
 from argosy.sql.expression.compiler import Rows
+from argosy.sql.expression.nodes import conjoin
 from argosy.sql.planner import plan
+from argosy.sql.planner.binder import bind_comparison
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
@@ -144,7 +147,7 @@ class HashJoin:
         lookup = self._left_lookup
         if (
             lookup is not None
-            and len(rows_by_key) <= LOOKUP_ROWS
+            and len(rows_by_key) <= lookup.rows_max
             and (yield from lookup.is_selective(self._execution, rows_by_key))
         ):
             self._left = lookup.scan(self._execution, rows_by_key)
@@ -196,8 +199,8 @@ class LookupJoin:
 class AdaptiveJoin:
     """A join that chooses its method at run time.
 
-    It uses a `LookupJoin` if the left side has at most LOOKUP_ROWS rows and their keys match few right rows. Otherwise
-    it uses `hash_join`.
+    It uses a `LookupJoin` if the left side has few rows and their keys match few right rows. Otherwise it
+    uses `hash_join`.
     """
 
     def __init__(
@@ -228,7 +231,7 @@ class AdaptiveJoin:
         left_rows: Rows = []
         while (rows := (yield from self._left.next())) is not None:
             left_rows += rows
-            if len(left_rows) > LOOKUP_ROWS:
+            if len(left_rows) > self._lookup.rows_max:
                 return self._hash_join(Append(InMemoryScan(iter((left_rows,))), self._left))
         left = InMemoryScan(iter((left_rows,)))
         keys = self._matcher.left_keys(left_rows, self._execution.params)
@@ -247,6 +250,13 @@ class KeyLookup:
         self.batch_size = LOOKUP_KEYS if self.is_unique else LOOKUP_SPANS
         scan_cost = scan.table_rows // (KEY_LOOKUP_COST if self.is_unique else SPAN_LOOKUP_COST)
         self._keys_max = max(FEW_LOOKUPS, scan_cost) if scan.table_rows else inf
+        self._cheap_keys = min(scan_cost, KEYS_MAX) if scan.table_rows > KEYS_MAX else 0
+        self._table_rows = scan.table_rows
+
+    @property
+    def rows_max(self) -> int:
+        """The most rows on the other side of the join for which lookups are considered. A large table allows more."""
+        return max(LOOKUP_ROWS, self._cheap_keys)
 
     def is_selective(self, execution: ExecutionContext, keys: Iterable[tuple[Any, ...]]) -> Coro[bool]:
         """Return whether looking up the keys costs less than scanning the table.
@@ -268,6 +278,8 @@ class KeyLookup:
             budget -= sum(counts)
             if limit in counts:
                 return False
+            if len(batch) == LOOKUP_SPANS and self._table_rows:  # The first keys are a sample of the others.
+                return len(prefixes) * (SPAN_LOOKUP_COST + sum(counts) / len(batch)) < self._table_rows
         return True
 
     def scan(self, execution: ExecutionContext, keys: Iterable[tuple[Any, ...]]) -> Operator:
@@ -321,9 +333,10 @@ class KeyLookup:
 
 def build_join(node: plan.Join, left: OperatorFactory, right: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for a Join node, using the method that the optimizer chose."""
-    matcher = JoinMatcher(node)
-    lookup_scan = node.right if node.lookup else node.right_lookup
-    lookup = None if lookup_scan is None else KeyLookup(lookup_scan, len(node.right_keys))
+    matcher, lookup_scan = JoinMatcher(node), node.right if node.lookup else node.right_lookup
+    columns = node.lookup_keys or len(node.right_keys)
+    lookup_matcher = matcher if columns == len(node.right_keys) else JoinMatcher(_with_first_keys(node, columns))
+    lookup = None if lookup_scan is None else KeyLookup(lookup_scan, columns)
     left_lookup = None if node.left_lookup is None else KeyLookup(node.left_lookup, len(node.left_keys))
 
     def make(execution: ExecutionContext) -> Operator:
@@ -334,6 +347,13 @@ def build_join(node: plan.Join, left: OperatorFactory, right: OperatorFactory) -
             return hash_join(left(execution))
         if node.lookup:
             return LookupJoin(execution, left(execution), matcher, lookup)
-        return AdaptiveJoin(execution, left(execution), matcher, lookup, hash_join)
+        return AdaptiveJoin(execution, left(execution), lookup_matcher, lookup, hash_join)
 
     return make
+
+
+def _with_first_keys(node: plan.Join, count: int) -> plan.Join:
+    """Return the join with only the first `count` keys. The equalities of the others become part of the condition."""
+    others = zip(node.left_keys[count:], node.right_keys[count:], strict=True)
+    condition = conjoin(*(bind_comparison("=", *pair, -1) for pair in others), node.condition)
+    return replace(node, left_keys=node.left_keys[:count], right_keys=node.right_keys[:count], condition=condition)

@@ -141,3 +141,13 @@ def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback:
 def fallback_scan(node: plan.Materialize) -> plan.Scan:
     """Return the scan that produces the node's rows without the cache."""
     return replace(node.source, condition=node.condition)
+
+
+def build_adaptive_scan(node: plan.AdaptiveScan, probe: OperatorFactory, cached: OperatorFactory) -> OperatorFactory:
+    """Return the operator factory for an AdaptiveScan node, which counts the probes of one execution."""
+
+    def make(execution: ExecutionContext) -> Operator:
+        probes = execution.materialized[id(node)] = execution.materialized.get(id(node), 0) + 1
+        return probe(execution) if probes <= node.probes_max else cached(execution)
+
+    return make

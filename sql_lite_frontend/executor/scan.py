@@ -103,8 +103,8 @@ class SpanEvaluator:
         ]
         self._has_list = span.has_subquery
         self._nulls = [[NULL] if plan.NULL in values else [] for values in span.equal]
-        self._low = None if span.low is None else (compile_scalar(span.low.value), span.low.inclusive)
-        self._high = None if span.high is None else (compile_scalar(span.high.value), span.high.inclusive)
+        self._low = None if span.low is None else _compile_bound(span.low, False)
+        self._high = None if span.high is None else _compile_bound(span.high, True)
 
     def point_key(self, params: Sequence[Any]) -> bytes | None:
         """Return the key of a point read, or None if no row can match because a value is NULL."""
@@ -127,17 +127,10 @@ class SpanEvaluator:
 
     def bounds(self, params: Sequence[Any]) -> list[tuple[bytes, bytes]]:
         """Return the start and end key of each span to read. A range condition excludes NULL."""
-        low, high = b"" if self._high is None else prefix_end(NULL), MAX_BYTE
-        if self._low is not None:
-            value = self._low[0](params)
-            if value is None:
-                return []
-            low = encode_value(value) if self._low[1] else prefix_end(encode_value(value))
-        if self._high is not None:
-            value = self._high[0](params)
-            if value is None:
-                return []
-            high = prefix_end(encode_value(value)) if self._high[1] else encode_value(value)
+        low = (b"" if self._high is None else prefix_end(NULL)) if self._low is None else self._low(params)
+        high = MAX_BYTE if self._high is None or low is None else self._high(params)
+        if low is None or high is None:
+            return []
         keys = self.prefixes(params)
         # With too many values, read one span that covers them all. The scan still evaluates the whole condition.
         if self._has_list and len(keys) > SPANS_MAX:
@@ -154,6 +147,23 @@ class SpanEvaluator:
                 start, end = min(start, fitted[-1][0]), max(end, fitted.pop()[1])
             fitted.append((start, end))
         return fitted
+
+
+def _compile_bound(bound: plan.Bound, is_high: bool) -> Callable[[Sequence[Any]], bytes | None]:
+    """Compile a bound into a function that returns its part of the key, or None if its value is NULL."""
+    first, further = compile_scalar(bound.value), [compile_scalar(each) for each in bound.further]
+
+    def encode(params: Sequence[Any]) -> bytes | None:
+        if (value := first(params)) is None:
+            return None
+        key = encode_value(value)
+        for function in further:
+            if (value := function(params)) is None:
+                break
+            key += encode_value(value)
+        return prefix_end(key) if bound.inclusive is is_high else key
+
+    return encode
 
 
 class SpanScan:

@@ -45,6 +45,8 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
             child_needs = needed | nodes.referenced_fields(*node.keys)
         case plan.Sort():
             child_needs = needed | dict.fromkeys(key.field for key in node.keys)
+        case plan.AdaptiveScan():
+            return replace(node, source=_prune(node.source, needed), cached=_prune(node.cached, needed))
         case plan.DistinctOn():
             child_needs = needed | dict.fromkeys(node.keys)
         case plan.Window():

@@ -167,12 +167,34 @@ def _constrain_scan(scan: plan.Scan, index: Index) -> plan.Scan:
         for name, value, conjunct in _comparisons(residual, field):
             side = "low" if name[0] == ">" else "high"
             if side not in bounds:
-                bounds[side] = plan.Bound(value, name.endswith("="))
+                further = _further_bounds(scan, index.key_columns[len(equal) :], residual, name, value)
+                bounds[side] = plan.Bound(value, name.endswith("="), further if index.is_plain else ())
                 _consume_conjunct(residual, conjunct, field, fixed_width)
         break
     span = plan.Span(tuple(equal), **bounds)
     condition = scan.condition if span.has_subquery else conjoin(*residual)
     return replace(scan, span=span, index=index, condition=condition, original_condition=scan.condition)
+
+
+def _further_bounds(
+    scan: plan.Scan, positions: Sequence[int], conjuncts: Sequence[Expression], name: str, value: Expression
+) -> tuple[Expression, ...]:
+    """Return bounds on the next key columns for the rows whose first column equals its inclusive bound `value`.
+
+    They come from `a > value OR b > other`, the form of a row comparison. The OR itself stays in the condition.
+    """
+    if len(positions) < 2 or name not in (">=", "<="):
+        return ()
+    field, following = (scan.key_expression(each) for each in positions[:2])
+    assert isinstance(field, Field) and isinstance(following, Field), "indexed expressions must have been replaced"
+    for conjunct in conjuncts:
+        if isinstance(conjunct, Operation) and conjunct.name == "or" and len(conjunct.arguments) == 2:
+            beyond, rest = conjunct.arguments[:1], split_conjuncts(conjunct.arguments[1])
+            if [each[:2] for each in _comparisons(beyond, field)] == [(name[0], value)]:
+                for other_name, other, _ in _comparisons(rest, following):
+                    if other_name[0] == name[0]:
+                        return (other, *_further_bounds(scan, positions[1:], rest, other_name, other))
+    return ()
 
 
 def _span_count(values: Sequence[Expression]) -> int:

@@ -82,9 +82,14 @@ def _try_lookup_join(node: plan.Join) -> plan.Join | None:
         left_keys=tuple(left for left, _ in index_pairs),
         right_keys=tuple(key for _, key in index_pairs),
     )
-    if _is_constrained(node.left):
+    if is_constrained(node.left):
         return replace(join, right=lookup_scan, lookup=True)
-    return replace(join, right_lookup=lookup_scan) if is_unique or (not residual and _is_filtered(node.left)) else None
+    if not is_unique:  # A hash join needs all keys, because the indexed ones alone may match very many rows.
+        if not _is_filtered(node.left) or (residual and not right.table_rows):
+            return None
+        left_keys, right_keys = zip(*index_pairs, *residual, strict=True)
+        join = replace(node, left_keys=left_keys, right_keys=right_keys)
+    return replace(join, right_lookup=lookup_scan, lookup_keys=len(index_pairs))
 
 
 def _add_left_lookup(node: plan.Join) -> plan.Join:
@@ -116,7 +121,8 @@ def _index_prefix_pairs(pairs: list[KeyPair], scan: plan.Scan, index: Index) -> 
     return prefix_pairs
 
 
-def _is_constrained(node: Any) -> bool:
+def is_constrained(node: Any) -> bool:
+    """Return whether the first input reads only part of a table, so that later ones are looked up if possible."""
     while isinstance(node, plan.Join | plan.Filter):
         if isinstance(node, plan.Join) and node.full:
             return False

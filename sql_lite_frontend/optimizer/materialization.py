@@ -4,37 +4,61 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
+from argosy.sql.base.limits import CACHED_TABLE_ROWS_MAX, FEW_LOOKUPS, SPAN_LOOKUP_COST
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Parameter, conjoin, split_conjuncts
+from argosy.sql.optimizer.joins.estimates import TableRows
 from argosy.sql.optimizer.visitor import equality_operands, map_children
 from argosy.sql.planner import plan
 
 OuterParams = frozenset[int]  # positions of the parameters that hold columns of an outer row
 
 
-def materialize_scans(root: Any) -> Any:
+def materialize_scans(root: Any, table_rows: TableRows) -> Any:
     """Materialize each scan in a correlated subquery whose span is the same for all outer rows.
 
-    A scan is left alone if it is a point read, if the outer row determines its span, or if there is only one outer row.
+    A scan is left alone if it is a point read or if there is only one outer row. If the outer row determines its span,
+    it is materialized at run time once the separate reads have cost as much as reading the table.
     """
-    return _materialize(root, frozenset())
+    return _materialize(root, frozenset(), table_rows)
 
 
-def _materialize(node: Any, outer_params: OuterParams) -> Any:
+def _materialize(node: Any, outer_params: OuterParams, table_rows: TableRows) -> Any:
     match node:
         case plan.Scan() if (
             outer_params and not node.is_point and not _is_correlated(_span_expressions(node.span), outer_params)
         ):
             return _materialize_scan(node, outer_params)
+        case plan.Scan() if outer_params and not node.is_point and _reads_in_table_order(node):
+            return _adaptive_scan(node, outer_params, table_rows(node.table))
         case plan.Join() if node.lookup:
-            return replace(node, left=_materialize(node.left, outer_params))
+            return replace(node, left=_materialize(node.left, outer_params, table_rows))
         case plan.Apply():
-            source = _materialize(node.source, outer_params)
+            source = _materialize(node.source, outer_params, table_rows)
             # Inside another correlated subquery, even a single row differs for each outer row.
             once = not outer_params and _is_one_row(source)
             inner_params = outer_params if once else outer_params | frozenset(node.positions)
-            return replace(node, source=source, query=_materialize(node.query, inner_params))
-    return map_children(node, lambda each: _materialize(each, outer_params))
+            return replace(node, source=source, query=_materialize(node.query, inner_params, table_rows))
+    return map_children(node, lambda each: _materialize(each, outer_params, table_rows))
+
+
+def _reads_in_table_order(scan: plan.Scan) -> bool:
+    """Return whether the scan reads the rows of one key, in the order in which a scan of the table finds them."""
+    span, index = scan.span, scan.index
+    if scan.reverse or span.low or span.high or not span.is_single or span.has_null or not index.is_plain:
+        return False
+    return index.is_primary or len(span.equal) >= len(index.columns)
+
+
+def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, size: int) -> Any:
+    keys = [_correlated_equality(each, outer_params) for each in split_conjuncts(scan.original_condition)]
+    if size > CACHED_TABLE_ROWS_MAX or not any(pair and isinstance(pair[1], Parameter) for pair in keys):
+        return scan
+    whole = replace(
+        scan, index=scan.table.primary_index, span=plan.Span(), condition=scan.original_condition, limit_hint=None
+    )
+    cached = plan.Project(_materialize_scan(whole, outer_params), scan.fields, scan.fields)
+    return plan.AdaptiveScan(scan, cached, max(FEW_LOOKUPS, size // SPAN_LOOKUP_COST))
 
 
 def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> Any:

@@ -29,8 +29,6 @@ PHYSICAL_RULES: tuple[Rule, ...] = (
     select_joins,
     eliminate_sorts,  # Before limit pushdown, so that a limit can reach the scan.
     push_limits,
-    materialize_scans,  # After all rules that expect a scan in its original position.
-    prune_columns,  # Last, because conditions that became spans do not need their columns.
 )
 
 
@@ -38,4 +36,6 @@ def optimize(root: Any, table_rows: TableRows) -> Any:
     """Apply all rules to a plan."""
     for rule in (*LOGICAL_RULES, lambda node: order_joins(node, table_rows), *PHYSICAL_RULES):
         root = rule(root)
-    return root
+    # Materialization follows all rules that expect a scan in its original position. Pruning is last, because conditions
+    # that became spans do not need their columns.
+    return prune_columns(materialize_scans(root, table_rows))

@@ -137,10 +137,14 @@ SUBQUERY_VALUES = "all of"
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """A lower or upper bound of a span, on the column that follows the equality columns."""
+    """A lower or upper bound of a span, on the column that follows the equality columns.
+
+    `further` has inclusive bounds on the next columns for the rows that equal `value`, as in `(a, b) >= (1, 2)`.
+    """
 
     value: Expression
     inclusive: bool
+    further: tuple[Expression, ...] = ()
 
 
 def is_subquery_values(value: Expression) -> bool:
@@ -282,7 +286,8 @@ class Join:
     is a scan of an index that starts with the right keys, and its rows are fetched on demand. Otherwise the right side
     is held in memory, with two alternatives that are chosen at run time:
 
-    - `right_lookup` is the scan for looking up right rows if the left side has few rows.
+    - `right_lookup` is the scan for looking up right rows if the left side has few rows. Its index starts with the
+      first `lookup_keys` right keys.
     - `left_lookup` is the scan for looking up left rows if the right side has few keys.
     """
 
@@ -296,6 +301,7 @@ class Join:
     right_lookup: Scan | None = None
     left_lookup: Scan | None = None
     full: bool = False
+    lookup_keys: int = 0
     fields: tuple[Field, ...] = field(init=False, compare=False)  # those of the left side, then those of the right side
 
     def __post_init__(self) -> None:
@@ -370,6 +376,15 @@ class Materialize(PassThrough):
     keys: tuple[Expression, ...]
     values: tuple[Expression, ...]
     condition: Expression | None
+
+
+@dataclass(frozen=True, slots=True)
+class AdaptiveScan(PassThrough):
+    """A scan by key inside a correlated subquery. After `probes_max` outer rows, `cached` produces its rows instead."""
+
+    source: Scan
+    cached: Project
+    probes_max: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -123,6 +123,8 @@ def _format_query_node(node: Any) -> str:
             partition = f" for each {_comma_list(node.partition)}" if node.partition else ""
             order = f" by {_comma_list(map(_format_sort_key, node.order))}" if node.order else ""
             return f"window{partition}{order}: {_comma_list(calls)}"
+        case plan.AdaptiveScan():
+            return f"after {node.probes_max:,} outer rows, keep the rows of {node.source.table.name}"
         case plan.DistinctOn():
             return f"distinct on {_comma_list(node.keys)}"
         case plan.Recursive():
@@ -177,7 +179,11 @@ def _format_scan(scan: plan.Scan) -> str:
     next_column = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
     for end, sign in ((scan.span.low, ">"), (scan.span.high, "<")):
         if end is not None:
-            constraints.append(f"{next_column} {sign}{'=' if end.inclusive else ''} {end.value}")
+            column, value = next_column, str(end.value)
+            if end.further:
+                column = f"({_comma_list(names[len(scan.span.equal) :][: len(end.further) + 1])})"
+                value = f"({_comma_list((end.value, *end.further))})"
+            constraints.append(f"{column} {sign}{'=' if end.inclusive else ''} {value}")
     name = scan.table.name if scan.alias == scan.table.name else f"{scan.table.name} as {scan.alias}"
     method = "get" if scan.is_point else "scan"
     if not scan.index.is_primary:

@@ -4,6 +4,7 @@
 - `embedded`: an embedded database compared with SQLite and LMDB.
 - `event_loops`: the async API under asyncio compared with trio.
 - `sql`: embedded SQL compared with SQLite.
+- `tpch`: analytical queries compared with SQLite.
 - `policy`: the scheduler on a model of a large cluster.
 - `simulator`: the speed of the simulator.
 """

@@ -12,16 +12,17 @@ from math import prod
 from operator import and_
 from typing import Any
 
-from argosy.sql.base.limits import KEY_LOOKUP_COST, LOOKUP_ROWS, SPAN_LOOKUP_COST
+from argosy.sql.base.limits import KEY_LOOKUP_COST, KEYS_MAX, SPAN_LOOKUP_COST
 from argosy.sql.expression.nodes import Field
 from argosy.sql.optimizer.index_selection import select_indexes
+from argosy.sql.optimizer.join_selection import is_constrained
 from argosy.sql.optimizer.joins.estimates import ROWS_MAX, TableRows, estimate, selectivity
 from argosy.sql.optimizer.joins.graph import EqualFields, JoinGraph, flatten, is_inner_join, members
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
 BUILD_COST, PROBE_COST, OUTPUT_COST = 1.0, 0.4, 0.4  # per row of the right side, the left side and the result
-REQUIRED_SHARE, REQUIRED_SAVING = 0.7, 2_000  # by how much another order must beat the written one
+REQUIRED_SHARE, REQUIRED_SAVING = 0.85, 2_000  # by how much another order must beat the written one
 ALL_STARTS_MAX = 12  # With more inputs, only some are tried as the first.
 
 
@@ -49,9 +50,8 @@ def _follows_keys(graph: JoinGraph) -> bool:
         return False
     for number, scan in enumerate(others, 1):
         is_unique = _lookup(scan, graph.links((1 << number) - 1, number)[0])
-        if is_unique is None or not (
-            first.is_point or (is_unique and (scan.span.is_full or not first.span.equal) and not scan.is_point)
-        ):
+        is_selective = scan.is_point or (bool(first.span.equal) and not scan.span.is_full)
+        if is_unique is None or not (first.is_point or (is_unique and not is_selective)):
             return False
     return True
 
@@ -90,6 +90,7 @@ class OrderSearch:
             each.table_rows if isinstance(each, plan.Scan) else rows
             for each, rows in zip(graph.inputs, self._rows, strict=True)
         ]
+        self._looks_up = [is_constrained(select_indexes(each)) for each in graph.inputs]
         classes = {id(each): each for classes in graph.classes for each in classes}
         self._distinct = {key: self._distinct_values(each) for key, each in classes.items()}
 
@@ -151,10 +152,13 @@ class OrderSearch:
         probes = state.rows * (1 if self._connection(state.joined, number) == 2 else self._rows[number])
         cost: float = self._read[number] + BUILD_COST * self._rows[number] + PROBE_COST * probes
         is_unique = _lookup(self._graph.inputs[number], self._graph.links(state.joined, number)[0])
-        if is_unique is None or state.rows > LOOKUP_ROWS:
+        if is_unique is None:
             return cost
         fetched = rows * self._sizes[number] / self._rows[number]
-        return float(min(cost, state.rows * (KEY_LOOKUP_COST if is_unique else SPAN_LOOKUP_COST) + fetched))
+        lookups: float = state.rows * (KEY_LOOKUP_COST if is_unique else SPAN_LOOKUP_COST) + fetched
+        if self._looks_up[state.order[0]]:
+            return lookups
+        return cost if state.rows > KEYS_MAX else min(cost, lookups)
 
 
 def _is_unique(field: Field, node: Any) -> bool:

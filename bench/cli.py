@@ -34,7 +34,7 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads import WORKLOADS
 
 EXIT_INTERRUPTED = 130
-SECTION_NAMES = ("kv", "bank", "ycsb", "scale", "events", "embedded", "sql", "failover", "idle")
+SECTION_NAMES = ("kv", "bank", "coordination", "ycsb", "scale", "events", "embedded", "sql", "failover", "idle")
 MeasureFn = Callable[[Callable[[str], None]], Iterable[ResultRow]]
 
 
@@ -330,6 +330,29 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
     if shape["clients"] % shape["connections"]:
         raise click.UsageError("--clients must be a multiple of --connections")
     run_and_print(as_json, lambda progress: run(BankParams(**shape), peer, progress))
+
+
+@main.command(short_help="Measure watches, compare-and-set, locks and leases.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@click.option("--leases", default=10_000, type=click.IntRange(0, 100_000), help="Keep this many idle leases alive.")
+@click.option("--watches", default=1_000, type=click.IntRange(0, 5_000), help="Keep this many idle watches open.")
+@click.option("--idle-seconds", default=10.0, type=SECONDS_TYPE, help="Measure their cost for this long.")
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
+@json_option
+def coordination(as_json: bool, peer: str | None, **options: Any) -> None:
+    """Measure the coordination primitives on three nodes, from one asyncio process.
+
+    \b
+    watch-latency      from sending a put until a watcher has its event
+    watch-events       events per second that reach 100 watchers of one prefix
+    compare-and-set    64 clients that each update their own key
+    lock               hand-overs of one lock among 8 connections
+    idle-coordination  cores per node for idle leases and watches
+    """
+    from argosy.bench.scenarios.coordination.run import CoordinationParams, run
+
+    run_and_print(as_json, lambda progress: chain.from_iterable(run(CoordinationParams(**options), peer, progress)))
 
 
 @main.command(short_help="Measure the cost of a request with 1 to 9 nodes.")

@@ -75,6 +75,16 @@ class EtcdCluster:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         self._stop_cluster()
 
+    @property
+    def leader_address(self) -> str:
+        """The host:port at which the leader serves clients."""
+        return f"127.0.0.1:{self._client_ports[self.leader]}"
+
+    @property
+    def pids(self) -> list[int]:
+        """The process ids of the members."""
+        return [process.pid for process in self._processes]
+
     def _start_cluster(self) -> None:
         """Start the members, wait until they serve, and find the leader."""
         for index in range(MEMBERS):

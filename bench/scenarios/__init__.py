@@ -3,6 +3,7 @@
 - `kv`: single puts and gets, optionally compared with etcd.
 - `ycsb`: the YCSB workloads A to F.
 - `bank`: transactions over two ranges, optionally compared with etcd.
+- `coordination`: watches, compare-and-set, locks and leases, optionally compared with etcd.
 - `overload`: goodput at multiples of the sustainable load.
 - `scale`: the cost of a request by cluster size.
 - `events`: latency during a split, a replica move, a crash and a join.

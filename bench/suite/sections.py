@@ -12,6 +12,7 @@ from argosy.bench.harness import etcd
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios import bank, events, failover, idle, kv, scale, ycsb
+from argosy.bench.scenarios.coordination import run as coordination
 from argosy.bench.scenarios.local import embedded, sql
 
 if TYPE_CHECKING:
@@ -82,6 +83,10 @@ def _run_kv(seed: int, progress: ProgressFn) -> RowBatches:
 
 def _run_bank(seed: int, progress: ProgressFn) -> RowBatches:
     yield bank.run(bank.BankParams(seconds=RUN_SECONDS, runs=RUNS, seed=seed), _available_baseline(), progress)
+
+
+def _run_coordination(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from coordination.run(coordination.CoordinationParams(seconds=1.0), _available_baseline(), progress)
 
 
 def _run_ycsb(seed: int, progress: ProgressFn) -> RowBatches:
@@ -160,6 +165,22 @@ SECTIONS: tuple[Section, ...] = (
         _run_bank,
         "beside",
         goals=(Goal("transfer", "per_second", 0.5, "two-range transfers against etcd's compare-and-put on one key"),),
+        baselines=("etcd",),
+    ),
+    Section(
+        "coordination",
+        "Watches, compare-and-set and locks, compared with etcd",
+        (
+            "One asyncio process sends the same loads to three nodes of each system, in alternating runs. It uses "
+            "Argosy's Python API, and a minimal gRPC client for etcd, which needs less CPU and does not decode events.",
+            "watch-latency is the time from sending a put until a watcher on another connection has its event. "
+            "watch-events counts the events that reach 100 watchers of one prefix on 8 connections, while 16 clients "
+            "write. In compare-and-set, 64 clients each update their own key. In lock, 8 connections take and release "
+            "one lock. idle-coordination is the CPU for 10,000 leases of 10 s that are kept alive, and 1,000 watches.",
+        ),
+        ID_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | {"cpu_share_per_node": "cores used, by node"},
+        80.0,
+        _run_coordination,
         baselines=("etcd",),
     ),
     Section(

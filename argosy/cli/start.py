@@ -4,10 +4,12 @@ This module handles the signals, the log and the shutdown sequence. `argosy/runt
 `node/drivers/trio.py` runs its event loop.
 """
 
+import os
 import resource
 import signal
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import partial
 from itertools import cycle
 from math import inf
 from typing import Any
@@ -17,9 +19,11 @@ import trio
 
 from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
-from argosy.cli.support.log import node_log
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.options import DEFAULT_ADDRESS, StrictFloatRange
+from argosy.gateway.base.config import GatewayConfig
+from argosy.gateway.base.log import node_log
+from argosy.gateway.process.supervisor import Listeners, bound_addresses, open_listeners, running_gateway
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
@@ -36,6 +40,8 @@ EVENT_FLUSH_SECONDS = 1.0  # The time between two batches of cluster events in t
 REPAIRS_MAX = 5  # The node exits if it finds corruption more often than this within the window.
 REPAIR_WINDOW_SECONDS = 3600.0
 ANY_NODE = 0  # The node id to dial when the peer's id is unknown.
+
+RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
 
 
 @click.command("start")
@@ -76,6 +82,7 @@ ANY_NODE = 0  # The node id to dial when the peer's id is unknown.
     type=StrictFloatRange(min=1.0),
     help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
 )
+@click.option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console here.")
 @click.option("--log-json", is_flag=True, help="Write the log as JSON lines.")
 def start_command(**options: Any) -> None:
     """Run a node until SIGINT or SIGTERM.
@@ -98,8 +105,12 @@ def run(
     insecure: bool,
     retention_seconds: float,
     log_json: bool,
+    **gateway_addresses: str | None,
 ) -> None:
-    """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop."""
+    """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop.
+
+    The names of `gateway_addresses` are those in `argosy/gateway/process/protocols.py`.
+    """
     host, _ = parse_address(listen)
     if tls_dir is None and not insecure and is_ip_literal(host) and not is_loopback(host):
         raise AddressError(f"other machines can reach {listen}; pass --tls-dir, or --insecure to run without TLS")
@@ -116,11 +127,25 @@ def run(
         retention_for(retention_seconds),
         join_seconds=inf,
     )
-    with node_log(log_json) as log:
-        _run_node(options, seeds, log)
+    with node_log(log_json) as log, open_listeners(gateway_addresses, insecure or tls_dir is not None) as listeners:
+        _run_node(options, seeds, log, partial(_run_gateway, options, listeners, log_json, log))
 
 
-def _run_node(options: NodeOptions, seeds: list[str], log: Any) -> None:
+def _run_gateway(
+    options: NodeOptions, listeners: Listeners, log_json: bool, log: Any, node: LocalNode
+) -> AbstractContextManager[None]:
+    """Return a context in which the node's gateway runs."""
+    if listeners:
+        log.info("starting the gateway", **bound_addresses(listeners))
+    tls_dir = None if options.tls_dir is None else str(options.tls_dir)
+    descriptors = {name: listener.fileno() for name, listener in listeners.items()}
+    config = GatewayConfig(
+        node.identity.node, node.address, os.getpid(), tls_dir, options.insecure, log_json, descriptors
+    )
+    return running_gateway(config, log)
+
+
+def _run_node(options: NodeOptions, seeds: list[str], log: Any, run_gateway: RunGateway) -> None:
     """Open and run the node. If it finds corruption, reopen it with an inspection of its data directory."""
     cert_monitor = None if options.tls_dir is None else CertificateMonitor(str(options.tls_dir), log)
     _raise_file_limit()
@@ -129,7 +154,8 @@ def _run_node(options: NodeOptions, seeds: list[str], log: Any) -> None:
     restarts: list[float] = []
     while node is not None:
         try:
-            _serve_and_close(node, seeds, log, peer_monitor, cert_monitor)
+            with run_gateway(node):
+                _serve_and_close(node, seeds, log, peer_monitor, cert_monitor)
             return
         except Exception:
             if not node.corrupt:

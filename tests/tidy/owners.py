@@ -5,6 +5,7 @@ effect outside the process may be imported anywhere.
 """
 
 COMMAND_LINE = ("argosy/cli/*", "bench/*")
+GATEWAY = "argosy/gateway/*"
 SHELL = "sql_lite_frontend/shell/*"
 
 OWNERS: dict[str, tuple[str, ...]] = {
@@ -23,11 +24,13 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/drivers/*",
         "argosy/runtime/aio/trio.py",
         "argosy/testing/trio_cluster.py",
+        GATEWAY,
         *COMMAND_LINE,
     ),
     "cryptography": ("node/transport/tls.py", "node/transport/certificates.py"),
     "sortedcontainers": ("node/*", "ranges/*", "txn/*", "argosy/testing/*"),
-    "structlog": COMMAND_LINE,
+    "structlog": ("argosy/gateway/base/log.py",),
+    "hypercorn": (GATEWAY,),
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
@@ -44,6 +47,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/transport/sockets.py",
         "node/transport/local_socket.py",
         "argosy/cli/dev/layout.py",
+        GATEWAY,
         "argosy/api/coordination/recipes/checks.py",
         "bench/*",
     ),
@@ -64,6 +68,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/runtime/handles/*",
         "argosy/runtime/shared/standby.py",
         "argosy/cli/dev/node.py",
+        "argosy/gateway/process/supervisor.py",
         "argosy/cli/support/supervised.py",
         "argosy/api/coordination/recipes/checks.py",
         SHELL,
@@ -81,6 +86,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "subprocess": (
         "node/base/child_process.py",
         "argosy/cli/dev/supervisor.py",
+        "argosy/gateway/process/supervisor.py",
         "argosy/cli/support/supervised.py",
         SHELL,
         "bench/*",
@@ -90,6 +96,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/storage/state/writer_process.py",
         "node/base/interrupts.py",
         "argosy/testing/sim/real_state_store.py",
+        "argosy/gateway/process/child.py",
         SHELL,
         *COMMAND_LINE,
     ),

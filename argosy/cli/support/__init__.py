@@ -9,8 +9,7 @@ notation.py      keys and values as text or hexadecimal
 json_output.py   the `--json` serializers
 supervised.py    a child command that runs while a lock is held
 streams.py       closed or full output streams
-log.py           the log of `argosy start`
-event_log.py     the names and the rate limit of cluster events in that log
+event_log.py     the names and the rate limit of cluster events in the log
 event_observer.py  joins, splits, merges, moves and leadership changes as such events
 monitors.py      health, peer and certificate warnings of a running node
 cert_expiry.py   certificate expiry warnings

@@ -13,7 +13,7 @@ import pytest
 import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports
-from argosy.cli.support.log import node_log
+from argosy.gateway.base.log import node_log
 from tests.argosy.runtime.test_remote import address_of
 
 COMMAND = (sys.executable, "-m", "argosy")

@@ -1,4 +1,4 @@
-"""The log of `argosy start`: lines on standard error, as text or JSON."""
+"""The log that a node and its gateway share: lines on standard error, as text or JSON."""
 
 import logging
 import os

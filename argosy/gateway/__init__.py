@@ -1,0 +1,12 @@
+"""The gateway: a child process of `argosy start` that serves other protocols than Argosy's own.
+
+The gateway is an ordinary client of the cluster. Its work therefore never runs on the node's event loop, and its crash
+does not disturb the node. The node binds the listening sockets and passes them on, so they survive a restart of the
+gateway.
+
+    process/   the table of protocols, the node's side of the child process, and the child's program
+    http/      `--http`: health checks, metrics and the console
+    base/      what every protocol gets: the configuration, the connection to the cluster, and an HTTP server
+
+To add a protocol, write a package with `async def serve(gateway, listener)`, and list it in `process/protocols.py`.
+"""

@@ -1,0 +1,26 @@
+"""The settings that a node passes to its gateway."""
+
+import json
+from dataclasses import asdict, dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayConfig:
+    """The gateway's node, and how to serve. `listeners` maps protocol names to inherited file descriptors."""
+
+    node: int
+    node_address: str
+    node_pid: int
+    tls_dir: str | None
+    insecure: bool
+    log_json: bool
+    listeners: dict[str, int]
+
+    def to_json(self) -> str:
+        """Encode the settings for the child's command line. They contain no secrets."""
+        return json.dumps(asdict(self))
+
+    @classmethod
+    def from_json(cls, text: str) -> "GatewayConfig":
+        """Decode the result of `to_json`."""
+        return cls(**json.loads(text))

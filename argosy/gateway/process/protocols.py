@@ -1,0 +1,33 @@
+"""The protocols that a gateway can serve. The node imports this table, but none of the servers."""
+
+from dataclasses import dataclass
+from importlib.util import find_spec
+
+from argosy.node.base.errors import NodeError
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayProtocol:
+    """A protocol with its option of `argosy start`, the module that has its `serve`, and its extra."""
+
+    option: str
+    module: str
+    extra: str
+    libraries: tuple[str, ...]
+
+    @property
+    def is_installed(self) -> bool:
+        """Whether the libraries of its extra are present."""
+        return all(map(find_spec, self.libraries))
+
+    def require_installed(self) -> None:
+        """Raise NodeError unless the libraries of its extra are present."""
+        if not self.is_installed:
+            raise NodeError(
+                f"{self.option} needs the `{self.extra}` extra: run pip install '.[{self.extra}]' in a clone of Argosy"
+            )
+
+
+PROTOCOLS = {
+    "http": GatewayProtocol("--http", "argosy.gateway.http.server", "http", ("hypercorn", "prometheus_client")),
+}

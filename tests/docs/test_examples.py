@@ -103,7 +103,8 @@ def test_the_commands_and_options_exist():
             command = command.commands[words.pop(0)]
         if command.name != "bench":  # It passes its arguments on to another program.
             known = {"--help", *(option for parameter in command.params for option in parameter.opts)}
-            unknown = {word for word in words if word.startswith("-")} - known
+            own_words = words[: words.index("--")] if "--" in words else words
+            unknown = {word for word in own_words if word.startswith("-")} - known
             assert not unknown, f"{page}: {command.name} has no option {unknown}"
 
 

@@ -21,7 +21,7 @@ class RecipeClient:
         self.backlogs: dict[bytes, Any] = {}  # the `Backlog` of each queue in use, by prefix
         self._id = b"%010x%010x" % (int(rng() * (1 << 40)), int(rng() * (1 << 40)))
         self._reserved: set[bytes] = set()
-        self._item_count = 0
+        self._serial = 0
 
     def reserve_key(self, prefix: bytes) -> bytes:
         """Return the first key under `prefix` that no entry of this client uses.
@@ -38,10 +38,10 @@ class RecipeClient:
         """Allow the reuse of a key. No earlier request may still be able to change it."""
         self._reserved.discard(key)
 
-    def next_item_number(self) -> int:
-        """Return a rising number, which orders the queue items of one transaction."""
-        self._item_count += 1
-        return self._item_count
+    def next_serial(self) -> int:
+        """Return a number above all that this method has returned."""
+        self._serial += 1
+        return self._serial
 
 
 def recipe_client(database: KvDatabase) -> RecipeClient:

@@ -8,13 +8,15 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import BadInput, LeaseExpired
+from argosy.txn.recipes.client import recipe_client
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.entry import Entry
 from argosy.txn.recipes.guard import guard
 from argosy.txn.recipes.names import check_entry_value, name_prefix
 from argosy.txn.recipes.view import SpanView
 
-ENTRY_HEADER: Final = Struct(">I")  # the number of permits, which a candidate's value follows
+# The number of permits, and a serial number that tells the entries at one key apart. A candidate's value follows.
+ENTRY_HEADER: Final = Struct(">IQ")
 WAIT_SECONDS_MIN: Final = 0.001
 
 
@@ -39,7 +41,7 @@ class Contender:
         self.token = 0
         self._router = database.router
         self._permits = permits
-        self._value = ENTRY_HEADER.pack(permits) + check_entry_value(value, "a candidate's value is")
+        self._value = check_entry_value(value, "a candidate's value is")
         self._monitored = False
 
     @property
@@ -58,7 +60,8 @@ class Contender:
         try:
             # A caller that will not wait writes nothing in vain.
             if timeout != 0 or (yield from self._has_room(view)):
-                yield from self.entry.write(lambda _: self._value, ordered=True)
+                header = ENTRY_HEADER.pack(self._permits, recipe_client(self.entry.database).next_serial())
+                yield from self.entry.write(lambda _: header + self._value, ordered=True)
                 yield from self._wait_for_turn(view, deadline)
         except Exception as error:
             failure = error
@@ -86,9 +89,10 @@ class Contender:
             # Only its predecessor concerns the waiter for a lock, so a release wakes one waiter.
             predecessor = ahead[-1] if self._permits == 1 else None
             changed = yield from view.follow(deadline, predecessor)
-            if self.entry.lease_remaining() <= 0 or (changed and predecessor is not None and len(ahead) > 1):
-                yield from view.load(deadline)
             ahead = self._keys_ahead(view)
+            if self.entry.lease_remaining() <= 0 or (changed and predecessor is not None and ahead):
+                yield from view.narrow([*ahead, self.entry.key], deadline)
+                ahead = self._keys_ahead(view)
         self.token = view.rows[self.entry.key][1]
 
     def _keys_ahead(self, view: SpanView) -> list[bytes]:
@@ -102,7 +106,7 @@ class Contender:
         return [key for _, key, _ in older]
 
     def _check_permits(self, value: bytes) -> None:
-        (permits,) = ENTRY_HEADER.unpack_from(value)
+        permits, _ = ENTRY_HEADER.unpack_from(value)
         if permits != self._permits:
             raise BadInput(
                 f"{self.description} is in use with {permits} permits, not {self._permits}; pass the same number "

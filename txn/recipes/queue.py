@@ -54,7 +54,7 @@ class KvQueue:
 
     def _put(self, transaction: KvTransaction, value: bytes) -> Coro[str]:
         yield from transaction.ensure_start_ts()
-        item_id = b"%016x%012x" % (transaction.start_ts, recipe_client(self.database).next_item_number())
+        item_id = b"%016x%012x" % (transaction.start_ts, recipe_client(self.database).next_serial())
         transaction.write_many({self.item_prefix + item_id: b"0", self._value_prefix + item_id: value})
         return item_id.decode()
 

@@ -7,13 +7,14 @@ from sortedcontainers import SortedDict
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, HistoryCollected, Unavailable
 from argosy.txn.recipes.client import RETRY_SECONDS, in_coordination_space
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.names import prefix_end
 from argosy.txn.watch.client import KvWatch
 
-SCAN_SECONDS_MIN: Final = 1.0  # A scan near the end of a wait still gets this long.
+READ_SECONDS_MIN: Final = 1.0  # A read near the end of a wait still gets this long.
 T = TypeVar("T")
 
 
@@ -42,28 +43,39 @@ class SpanView:
 
     def load(self, deadline: Deadline | None = None) -> Coro[None]:
         """Read the rows at a fresh timestamp. Raises Unavailable, but keeps trying until the `deadline`, if any."""
-        self.close()
-        while True:
-            database = in_coordination_space(self._database)
-            if deadline is not None:
-                database.timeout = min(database.timeout, max(deadline.remaining, SCAN_SECONDS_MIN))
-            transaction = database.begin()
-            try:
-                rows = yield from transaction.scan_versioned(self._start, self._end, self._max_rows or None)
-                break
-            except (Aborted, Unavailable):
-                if deadline is None or deadline.passed:
-                    raise
-            yield Sleep(RETRY_SECONDS)
-        self.timestamp = transaction.start_ts
+        limit = self._max_rows or None
+        rows = yield from self._read(lambda snapshot: snapshot.scan_versioned(self._start, self._end, limit), deadline)
         self.horizon = rows.pop()[0] if self._max_rows and len(rows) == self._max_rows else self._end
         self.rows.clear()
         self.rows.update({key: (value, version) for key, value, version in rows})
 
+    def narrow(self, keys: list[bytes], deadline: Deadline) -> Coro[None]:
+        """Keep only those of `keys` that still have their value at a fresh timestamp. This costs less than `load`."""
+        values = yield from self._read(lambda snapshot: snapshot.get_many(keys), deadline)
+        rows = self.rows
+        self.rows = {key: rows[key] for key, value in zip(keys, values, strict=True) if value == rows[key][0]}
+
+    def _read(self, read: Callable[[KvTransaction], Coro[T]], deadline: Deadline | None) -> Coro[T]:
+        self.close()
+        while True:
+            database = self._database
+            if deadline is not None and deadline.remaining < database.timeout:
+                database = in_coordination_space(database)
+                database.timeout = max(deadline.remaining, READ_SECONDS_MIN)
+            snapshot = database.begin()
+            try:
+                result = yield from read(snapshot)
+                self.timestamp = snapshot.start_ts
+                return result
+            except (Aborted, Unavailable):
+                if deadline is None or deadline.passed:
+                    raise
+            yield Sleep(RETRY_SECONDS)
+
     def follow(self, deadline: Deadline, key: bytes | None = None) -> Coro[bool]:
         """Apply the next commit that changes the span, or only `key`. Returns False if none came within one wait.
 
-        `key` must stay the same until the next `load`.
+        `key` must stay the same until the next `load` or `narrow`.
         """
         try:
             watch = self._watch

@@ -16,10 +16,10 @@ class TypeObject:
         return hash(self._codes)
 
 
-STRING = TypeObject("TEXT")
+STRING = TypeObject("TEXT", "JSON", "JSONB")
 BINARY = TypeObject("BLOB")
 NUMBER = TypeObject("INTEGER", "REAL", "NUMERIC")
-DATETIME = TypeObject("DATE", "TIMESTAMP")
+DATETIME = TypeObject("DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "INTERVAL")
 ROWID = TypeObject()
 
 Date = date

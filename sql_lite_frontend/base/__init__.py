@@ -1,9 +1,14 @@
 """Definitions shared by all parts of the SQL front end.
 
-cache.py    the bounded cache of parsed statements and plans
-errors.py   `SqlError`, SQLSTATE names and hints for unsupported features
-limits.py   size limits and tuning constants, and the checks that run before parsing
-settings.py the settings of SET and PRAGMA
-types.py    SQL types and their compatibility
-values.py   Python representation of values, arithmetic, casts and LIKE
+cache.py       the bounded cache of parsed statements and plans
+declared.py    type names, and the limits of declared types such as CHAR(2)
+errors.py      `SqlError`, SQLSTATE names and hints for unsupported features
+interval.py    INTERVAL values and their text formats
+json_text.py   reading and writing of JSON
+lexical.py     unusual kinds of quoting
+limits.py      size limits and tuning constants, and the checks that run before parsing
+settings.py    the settings of SET and PRAGMA
+temporal.py    the text formats of dates and times, and time zones
+types.py       SQL types and their compatibility
+values.py      Python representation of values, casts and LIKE
 """

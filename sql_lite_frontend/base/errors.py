@@ -17,6 +17,7 @@ SQLSTATE_NAMES = {
     "22013": "invalid frame offset",
     "22014": "invalid argument for ntile",
     "22016": "invalid argument for nth_value",
+    "2201B": "invalid regular expression",
     "2201F": "invalid argument for power",
     "22023": "invalid parameter value",
     "22P02": "invalid text representation",
@@ -64,17 +65,10 @@ SUGGESTION_CUTOFF = 0.8  # Minimum similarity for a "did you mean" suggestion.
 
 # Maps feature names derived from sqlglot's node names to the syntax that the user wrote.
 FEATURE_NAMES = {
-    "BITWISEAND": "&",
-    "BITWISELEFTSHIFT": "<<",
-    "BITWISENOT": "~",
-    "BITWISEOR": "|",
-    "BITWISERIGHTSHIFT": ">>",
-    "BITWISEXOR": "^",
     "CONCAT": "concatenation of adjacent string literals",
     "DB in a table": "a schema-qualified table name",
     "PARAMETER": "the @name syntax",
     "PROPERTIES in CREATE TABLE": "a table option such as TEMP or STRICT",
-    "REGEXPLIKE": "REGEXP",
     "VAR": "DEFAULT outside INSERT and SET",
 }
 
@@ -84,43 +78,35 @@ UNSUPPORTED_HINTS = {
     "DESCRIBE": "use \\d TABLE in argosy sql",
     "ALTER": "create a new table and copy the rows with INSERT INTO … SELECT …",
     "SERIAL in a type": "SERIAL can only define a new column; elsewhere use INTEGER",
-    "CURRENT_TIMESTAMP": "clock functions are not supported; use a parameter or write TIMESTAMP '2024-02-29 12:30'",
-    "CURRENT_DATE": "clock functions are not supported; use a parameter or write DATE '2024-02-29'",
     "MONEY in a type": "use NUMERIC(10, 2)",
     "IF": "use IIF(x, y, z) or CASE WHEN x THEN y ELSE z END",
     "FIELD in IN": "use IN (?, ?, …) with one ? for each value",
     "EXPRESSION in CREATE TABLE": "use CREATE TABLE followed by INSERT INTO … SELECT …",
     "JOINS in a table": "in UPDATE or DELETE, use WHERE EXISTS (SELECT …); in a query, put each ON after its own JOIN",
     **{f"{part}()": f"use EXTRACT({part} FROM x)" for part in ("YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR")},
-    **dict.fromkeys(("TO_CHAR()", "DATE_FORMAT()"), "use STRFTIME('%Y-%m', x)"),
-    **dict.fromkeys(
-        ("TO_DATE()", "STRPTIME()"), "use CAST(x AS DATE) on text like 2024-02-29; rearrange other formats with SUBSTR"
-    ),
-    **dict.fromkeys(
-        ("DATEDIFF()", "DATE_DIFF()", "JULIANDAY()", "AGE()"), "use x - y for the number of days between two DATEs"
-    ),
+    "DATE_FORMAT()": "use STRFTIME('%Y-%m', x) or TO_CHAR(x, 'YYYY-MM')",
+    "STRPTIME()": "use TO_DATE(x, 'DD/MM/YYYY')",
+    **dict.fromkeys(("DATEDIFF()", "DATE_DIFF()"), "use x - y for the number of days between two DATEs"),
+    "ARRAY_AGG()": "use JSON_AGG or STRING_AGG",
+    **dict.fromkeys(("ARRAY", "ARRAY in a type"), "use a JSON array"),
+    **dict.fromkeys(("TIMETZ in a type", "TIME WITH TIME ZONE in a type"), "use TIME or TIMESTAMPTZ"),
     "ISNULL()": "use x IS NULL or COALESCE(x, y)",
     "NOTNULL()": "use x IS NOT NULL",
     "NVL()": "use COALESCE(x, y)",
     "LEN()": "use LENGTH(x)",
-    "DB in a table": "write the table name without a schema",
+    "DB in a table": "there is one schema, which is called public or main",
     "PARAMETER": "write parameters as ? or :name",
     "CONCAT": "use || to concatenate strings",
-    "COLLATE": "use LOWER(x) or ILIKE to ignore case",
     "DUPLICATE in ON CONFLICT": "use ON CONFLICT (key) DO UPDATE SET …",
     **{
         f"{part} in {word}": f"use {word} … WHERE k IN (SELECT k FROM … ORDER BY … LIMIT …)"
         for part in ("ORDER", "LIMIT")
         for word in ("UPDATE", "DELETE")
     },
-    "LOG()": "use LN(x) or LOG10(x)",
-    "UNIXEPOCH()": "use EXTRACT(EPOCH FROM x)",
-    **dict.fromkeys(("TO_TIMESTAMP()", "FROM_UNIXTIME()"), "use TIMESTAMP '1970-01-01' + INTERVAL x SECONDS"),
+    "FROM_UNIXTIME()": "use TO_TIMESTAMP(x)",
     "CREATE VIEW": "use WITH name AS (SELECT …) before the query",
     "QUERY": "use EXPLAIN SELECT …",
-    "INTERVAL": "an interval can only follow + or -, as in DATE '2024-02-29' + INTERVAL '1 year'",
 }
-UNSUPPORTED_HINTS["NOW()"] = UNSUPPORTED_HINTS["CURRENT_TIMESTAMP"]
 UNKNOWN_TABLE_HINT = "list the tables with SHOW TABLES; a name with upper-case letters needs double quotes"
 
 

@@ -10,6 +10,8 @@ class Type(Enum):
     EXACT_REAL is the type of a decimal literal, and of an expression over such literals and INTEGERs. It is computed in
     decimal (sql_lite_frontend/functions/exact.py), and takes the type of a NUMERIC or REAL that it is combined with. It
     exists only inside a plan: no column has it, and results and messages present it as REAL.
+
+    ANY is the type of SQLite's `json_extract`, which is a number or a text from row to row. No column has it either.
     """
 
     NULL = "NULL"
@@ -22,6 +24,13 @@ class Type(Enum):
     BLOB = "BLOB"
     DATE = "DATE"
     TIMESTAMP = "TIMESTAMP"
+    TIMESTAMPTZ = "TIMESTAMPTZ"
+    TIME = "TIME"
+    INTERVAL = "INTERVAL"
+    UUID = "UUID"
+    JSON = "JSON"
+    JSONB = "JSONB"
+    ANY = "ANY"
 
     def __str__(self) -> str:
         return "REAL" if self is Type.EXACT_REAL else self.value
@@ -37,24 +46,11 @@ class TypeInfo(NamedTuple):
 
 # Ordered from narrowest to widest. Arithmetic on two types gives the wider one.
 NUMBER_TYPES = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)
-TEMPORAL_TYPES = (Type.DATE, Type.TIMESTAMP)
-
-# Maps sqlglot's type names to types. Types whose length or width would have to be enforced are left out.
-TYPES_BY_NAME = {
-    "BOOLEAN": Type.BOOLEAN,
-    "INT": Type.INTEGER,
-    "BIGINT": Type.INTEGER,
-    "DOUBLE": Type.REAL,
-    "FLOAT": Type.REAL,
-    "DECIMAL": Type.NUMERIC,
-    "TEXT": Type.TEXT,
-    "VARCHAR": Type.TEXT,
-    "VARBINARY": Type.BLOB,
-    "BLOB": Type.BLOB,
-    "DATE": Type.DATE,
-    "TIMESTAMP": Type.TIMESTAMP,
-    "DATETIME": Type.TIMESTAMP,
-}
+TEMPORAL_TYPES = (Type.DATE, Type.TIMESTAMP, Type.TIMESTAMPTZ)
+JSON_TYPES = (Type.JSON, Type.JSONB)
+# The types that are written as quoted text, so that a text parameter can stand for them too.
+TEXT_FORM_TYPES = (*TEMPORAL_TYPES, Type.TIME, Type.INTERVAL, Type.UUID, *JSON_TYPES)
+ANY_MEMBER_TYPES = (*NUMBER_TYPES, Type.BOOLEAN, Type.TEXT)
 
 
 def common_type(left: Type, right: Type) -> Type | None:
@@ -63,8 +59,10 @@ def common_type(left: Type, right: Type) -> Type | None:
         return left
     if left is Type.NULL:
         return right
-    if left in NUMBER_TYPES and right in NUMBER_TYPES:
-        return NUMBER_TYPES[max(NUMBER_TYPES.index(left), NUMBER_TYPES.index(right))]
-    if left in TEMPORAL_TYPES and right in TEMPORAL_TYPES:
-        return Type.TIMESTAMP
+    for family in (NUMBER_TYPES, TEMPORAL_TYPES, JSON_TYPES):
+        if left in family and right in family:
+            return family[max(family.index(left), family.index(right))]
+    if Type.ANY in (left, right):
+        other = right if left is Type.ANY else left
+        return Type.ANY if other in ANY_MEMBER_TYPES else other
     return None

@@ -5,7 +5,6 @@ partition. Further values of DISTINCT aggregates are set aside too, and are dedu
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -16,7 +15,8 @@ from argosy.sql.executor.query.distinct import HashDistinct
 from argosy.sql.executor.spill.spool import Partitions, Spool
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_non_null_values, compile_projection
 from argosy.sql.expression.nodes import Field
-from argosy.sql.functions.aggregate import AGGREGATES, Count, DistinctAggregate, StringAgg
+from argosy.sql.functions import aggregate as functions
+from argosy.sql.functions.aggregate import DistinctAggregate
 from argosy.sql.planner import plan
 
 Groups = dict[tuple[Any, ...], list[Any]]  # the accumulators of each key
@@ -112,7 +112,7 @@ class HashAggregate:
                 self._add_distinct(state, values)
                 continue
             state.update(values)
-            if type(state) is StringAgg:
+            if state.holds_values:
                 self._memory.add(list(zip(values, strict=True)))
 
     def _add_distinct(self, state: DistinctAggregate, values: list[Any]) -> None:
@@ -152,11 +152,9 @@ def compile_aggregate_input(aggregate: plan.Aggregate, fields: Sequence[Field]) 
     return _all_rows if aggregate.argument is None else compile_non_null_values(aggregate.argument, fields)
 
 
-def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Count | DistinctAggregate]:
+def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Any]:
     """Return the function that creates an accumulator for `aggregate`."""
-    make = AGGREGATES[aggregate.name]
-    inner = make if aggregate.separator is None else partial(make, aggregate.separator)
-    return (lambda: DistinctAggregate(inner())) if aggregate.distinct else inner
+    return functions.accumulator_factory(aggregate.name, aggregate.distinct, aggregate.separator, aggregate.order)
 
 
 def build_aggregation(node: plan.GroupBy, source: OperatorFactory) -> OperatorFactory:

@@ -1,7 +1,13 @@
 """The built-in SQL functions.
 
-scalar.py      scalar functions, their signatures and overload resolution
-aggregate.py   aggregate functions and their result types
-date_time.py   extraction, truncation, formatting and arithmetic for dates and timestamps
-exact.py       decimal arithmetic for literals such as 0.07
+signature.py      the signature of a scalar function
+scalar.py         the basic scalar functions, and the table of all of them
+library/          further scalar functions and operators, by topic
+arithmetic.py     range-checked arithmetic
+exact.py          decimal arithmetic for literals such as 0.07
+date_time.py      extraction, truncation and formatting of dates and timestamps
+environment.py    the clock and the randomness of a statement
+aggregate.py      aggregate functions and their result types
+accumulators.py   the base class of aggregates, and those that keep their input
+statistics.py     regressions and percentiles
 """

@@ -5,30 +5,22 @@ removed.
 """
 
 import math
-from collections.abc import Callable
+import operator
+from collections.abc import Callable, Sequence
 from decimal import Decimal
-from functools import reduce
+from fractions import Fraction
+from functools import partial, reduce
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
-from argosy.sql.functions.scalar import check_text_length
-
-
-class Count:
-    """COUNT of rows or of non-NULL values. It is also the base class of the other accumulators."""
-
-    def __init__(self) -> None:
-        self.total: Any = 0
-
-    def update(self, values: list[Any]) -> None:
-        """Add a batch of non-NULL values."""
-        self.total += len(values)
-
-    def result(self) -> Any:
-        """Return the value of the aggregate."""
-        return self.total
+from argosy.sql.functions.accumulators import Collector, ordered
+from argosy.sql.functions.accumulators import Count as Count
+from argosy.sql.functions.library.json_values import STYLES, assemble
+from argosy.sql.functions.signature import check_text_length
+from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS, Regression, median
 
 
 class Sum(Count):
@@ -48,6 +40,8 @@ class Sum(Count):
                 raise SqlError("22003", "sum is out of range for REAL") from None
         elif type(values[0]) is int:
             self.total = sum(values, self.total or 0)
+        elif type(values[0]) is Interval:
+            self.total = add_intervals(*values, *(() if self.total is None else (self.total,)))
         else:
             self.total = normalize_numeric(
                 reduce(DECIMAL_CONTEXT.add, values, ZERO if self.total is None else self.total)
@@ -55,7 +49,7 @@ class Sum(Count):
 
     def result(self) -> Any:
         """Return the sum. Raises 22003 on overflow."""
-        if self.total is None or type(self.total) is Decimal:
+        if self.total is None or type(self.total) in (Decimal, Interval):
             return self.total
         return check_integer(self.total) if type(self.total) is int else check_real(self.total)
 
@@ -78,7 +72,30 @@ class Average(Sum):
             return None
         if type(self.total) is Decimal:
             return normalize_numeric(DECIMAL_CONTEXT.divide(self.total, self._count))
+        if type(self.total) is Interval:
+            return scale(self.total.parts, Fraction(1, self._count))
         return self.total / self._count
+
+
+class Total(Sum):
+    """SQLite's TOTAL: a sum that is always a REAL, and 0.0 for no input."""
+
+    def result(self) -> Any:
+        """Return the sum."""
+        return check_real(float(self.total or 0))
+
+
+class Bitwise(Count):
+    """BIT_AND, BIT_OR and BIT_XOR."""
+
+    def __init__(self, combine: Callable[[int, int], int]) -> None:
+        self.total = None
+        self._combine = combine
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of non-NULL values."""
+        if values:
+            self.total = reduce(self._combine, values if self.total is None else [self.total, *values])
 
 
 class Min(Count):
@@ -107,6 +124,8 @@ class Max(Min):
 class DistinctAggregate:
     """A wrapper that passes each distinct value to another accumulator once."""
 
+    holds_values = False  # `seen` is accounted for instead.
+
     def __init__(self, inner: Count) -> None:
         self._inner = inner
         self.seen: dict[Any, None] = {}
@@ -125,6 +144,8 @@ class DistinctAggregate:
 
 class StringAgg(Count):
     """GROUP_CONCAT and STRING_AGG, which concatenate values in input order."""
+
+    holds_values = True
 
     def __init__(self, separator: str) -> None:
         self.total = None
@@ -164,6 +185,18 @@ class Variance(Count):
         return math.sqrt(variance) if self._stddev else variance
 
 
+def _join_with_separators(pairs: list[tuple[str, str]]) -> str:
+    """Concatenate pairs of a value and the separator that comes before it."""
+    return check_text_length(pairs[0][0] + "".join([separator + value for value, separator in pairs[1:]]))
+
+
+def _json_collector(style: str, brackets: str) -> Count:
+    return Collector(lambda parts: assemble(style, brackets, *parts), brackets if style == "sqlite" else None)
+
+
+# The style (sql_lite_frontend/functions/library/json_values.py) of each JSON aggregate.
+JSON_ARRAY_AGGREGATES = {"json_agg": "json", "jsonb_agg": "jsonb", "json_group_array": "sqlite"}
+JSON_OBJECT_AGGREGATES = {"json_object_agg": "json", "jsonb_object_agg": "jsonb", "json_group_object": "sqlite"}
 AGGREGATES: dict[str, Callable[..., Count]] = {
     "count": Count,
     "sum": Sum,
@@ -178,19 +211,50 @@ AGGREGATES: dict[str, Callable[..., Count]] = {
     "stddev_pop": lambda: Variance(True, True),
     "variance": lambda: Variance(False, False),
     "var_pop": lambda: Variance(True, False),
+    "stddev_samp": lambda: Variance(False, True),
+    "var_samp": lambda: Variance(False, False),
+    "every": Min,
+    "total": Total,
+    "median": median,
+    "bit_and": partial(Bitwise, operator.and_),
+    "bit_or": partial(Bitwise, operator.or_),
+    "bit_xor": partial(Bitwise, operator.xor),
+    **{name: partial(Regression, statistic) for name, statistic in REGRESSIONS.items()},
+    **ORDERED_SET_AGGREGATES,
+    **{name: partial(_json_collector, style, "[]") for name, style in JSON_ARRAY_AGGREGATES.items()},
+    **{name: partial(_json_collector, style, "{}") for name, style in JSON_OBJECT_AGGREGATES.items()},
 }
 STRING_AGGREGATES = ("group_concat", "string_agg")  # aggregates that take a separator
+
+
+def accumulator_factory(
+    name: str, distinct: bool, separator: str | None, order: Sequence[tuple[bool, bool]] = ()
+) -> Callable[[], Any]:
+    """Return a function that creates the state of an aggregate for one group.
+
+    A string aggregate without a constant `separator` takes pairs of a value and its separator. With `order`, the input
+    also has sort keys, as `ordered` describes.
+    """
+    plain = AGGREGATES[name]
+    if name in STRING_AGGREGATES:
+        plain = partial(Collector, _join_with_separators) if separator is None else partial(plain, separator)
+    make: Callable[[], Any] = (lambda: DistinctAggregate(plain())) if distinct else plain
+    return partial(ordered, make, order) if order else make
 
 
 def aggregate_type(name: str, argument: Type) -> Type | None:
     """Return the result type of an aggregate, or None if it does not accept the argument type."""
     if name == "count":
         return Type.INTEGER
-    if name in ("min", "max"):
+    if name in ("min", "max", "mode", "percentile_disc") or (name in ("sum", "avg") and argument is Type.INTERVAL):
         return argument
+    if (style := JSON_ARRAY_AGGREGATES.get(name) or JSON_OBJECT_AGGREGATES.get(name)) is not None:
+        return STYLES[style][0]
+    if name.startswith("bit_"):
+        return Type.INTEGER if argument in (Type.INTEGER, Type.NULL) else None
     if name in STRING_AGGREGATES:
         return Type.TEXT
-    if name in ("bool_and", "bool_or"):
+    if name in ("bool_and", "bool_or", "every"):
         return Type.BOOLEAN if argument in (Type.BOOLEAN, Type.NULL) else None
     if argument not in (*NUMBER_TYPES, Type.NULL):
         return None

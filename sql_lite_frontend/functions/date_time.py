@@ -1,13 +1,14 @@
 """Extraction, truncation, formatting and arithmetic for dates and timestamps. No argument is ever None."""
 
 import re
-from calendar import monthrange
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.values import EPOCH, MICROSECOND, date_to_days, days_to_date
+from argosy.sql.base.temporal import read_timestamp, to_timestamp
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import CASTS, EPOCH, MICROSECOND, date_to_days, days_to_date
 
 _EXTRACTORS: dict[str, Callable[[datetime], int]] = {
     "year": lambda dt: dt.year,
@@ -23,6 +24,13 @@ _EXTRACTORS: dict[str, Callable[[datetime], int]] = {
     "second": lambda dt: dt.second,
     "microsecond": lambda dt: dt.microsecond,
     "epoch": lambda dt: (dt - EPOCH) // MICROSECOND // 1_000_000,
+    "milliseconds": lambda dt: dt.second * 1_000 + dt.microsecond // 1_000,
+    "microseconds": lambda dt: dt.second * 1_000_000 + dt.microsecond,
+    "isoyear": lambda dt: dt.isocalendar().year,
+    "decade": lambda dt: dt.year // 10,
+    "century": lambda dt: (dt.year + 99) // 100,
+    "millennium": lambda dt: (dt.year + 999) // 1_000,
+    **dict.fromkeys(("timezone", "timezone_hour", "timezone_minute"), lambda dt: 0),
 }
 _FORMAT_CODES: dict[str, Callable[[datetime], str]] = {
     "Y": lambda dt: f"{dt.year:04}",
@@ -35,6 +43,17 @@ _FORMAT_CODES: dict[str, Callable[[datetime], str]] = {
     "j": lambda dt: f"{_EXTRACTORS['doy'](dt):03}",
     "w": lambda dt: str(_EXTRACTORS["dow"](dt)),
     "s": lambda dt: str(_EXTRACTORS["epoch"](dt)),
+    "e": lambda dt: f"{dt.day:2}",
+    "F": lambda dt: dt.date().isoformat(),
+    "T": lambda dt: dt.time().isoformat("seconds"),
+    "R": lambda dt: dt.time().isoformat("minutes"),
+    "I": lambda dt: f"{(dt.hour + 11) % 12 + 1:02}",
+    "p": lambda dt: "AM" if dt.hour < 12 else "PM",
+    "u": lambda dt: str(dt.isoweekday()),
+    "U": lambda dt: f"{(_EXTRACTORS['doy'](dt) + 6 - dt.isoweekday() % 7) // 7:02}",
+    "W": lambda dt: f"{(_EXTRACTORS['doy'](dt) + 6 - dt.weekday()) // 7:02}",
+    "V": lambda dt: f"{dt.isocalendar().week:02}",
+    "G": lambda dt: f"{dt.isocalendar().year:04}",
     "%": lambda dt: "%",
 }
 _TRUNCATORS: dict[str, Callable[[datetime], datetime]] = {
@@ -46,18 +65,19 @@ _TRUNCATORS: dict[str, Callable[[datetime], datetime]] = {
     "hour": lambda dt: dt.replace(minute=0, second=0, microsecond=0),
     "minute": lambda dt: dt.replace(second=0, microsecond=0),
     "second": lambda dt: dt.replace(microsecond=0),
+    **dict.fromkeys(
+        ("millisecond", "milliseconds"), lambda dt: dt.replace(microsecond=dt.microsecond // 1_000 * 1_000)
+    ),
+    "decade": lambda dt: datetime(max(dt.year // 10 * 10, 1), 1, 1),
+    "century": lambda dt: datetime((dt.year - 1) // 100 * 100 + 1, 1, 1),
 }
 
 
-_MONTHS_PER_UNIT = {"month": 1, "quarter": 3, "year": 12}
-_SECONDS_PER_UNIT = {"second": 1, "minute": 60, "hour": 3_600, "day": 86_400, "week": 604_800}
+TIME_PARTS = ("hour", "minute", "second", "microsecond", "milliseconds", "microseconds", "epoch")
 
 
-def _to_datetime(value: date) -> datetime:
-    return value if isinstance(value, datetime) else datetime.combine(value, time())
-
-
-def _lookup(table: dict[str, Any], name: str, description: str) -> Any:
+def lookup(table: dict[str, Any], name: str, description: str) -> Any:
+    """Return the entry for a name that the user wrote. Raises 22023 with the list of names."""
     entry = table.get(name)
     if entry is None:
         raise SqlError("22023", f"unknown {description} {name[:40]!r}", hint="use one of: " + ", ".join(table))
@@ -66,38 +86,21 @@ def _lookup(table: dict[str, Any], name: str, description: str) -> Any:
 
 def date_part(name: str, value: date) -> int:
     """Evaluate EXTRACT(name FROM value), which is always an integer."""
-    part: int = _lookup(_EXTRACTORS, name.lower(), "date part")(_to_datetime(value))
+    part: int = lookup(_EXTRACTORS, name.lower(), "date part")(to_timestamp(value))
     return part
 
 
 def date_trunc(name: str, value: date) -> datetime:
     """Truncate `value` to the start of the unit `name`, such as a year or a month."""
-    truncated: datetime = _lookup(_TRUNCATORS, name.lower(), "date_trunc unit")(_to_datetime(value))
+    truncated: datetime = lookup(_TRUNCATORS, name.lower(), "date_trunc unit")(to_timestamp(value))
     return truncated
-
-
-def add_interval(value: date, count: int, unit: str) -> datetime:
-    """Add `count` units to `value`. Raises 22003 if the result is out of range.
-
-    Adding months keeps the day of the month, or uses the last day if the target month is shorter.
-    """
-    dt = _to_datetime(value)
-    try:
-        if unit not in _MONTHS_PER_UNIT:
-            return dt + timedelta(
-                seconds=count * int(_lookup(_SECONDS_PER_UNIT | _MONTHS_PER_UNIT, unit, "INTERVAL unit"))
-            )
-        year, month = divmod(dt.year * 12 + dt.month - 1 + count * _MONTHS_PER_UNIT[unit], 12)
-        return dt.replace(year=year, month=month + 1, day=min(dt.day, monthrange(year, month + 1)[1]))
-    except (ValueError, OverflowError):
-        raise SqlError("22003", "TIMESTAMP is out of range (years 1 to 9999)") from None
 
 
 def strftime(pattern: str, value: date) -> str:
     """Format `value` with a pattern such as '%Y-%m-%d', using SQLite's format codes."""
-    dt = _to_datetime(value)
+    dt = to_timestamp(value)
     return re.sub(
-        r"%(.?)", lambda match: _lookup(_FORMAT_CODES, match[1], "strftime format code")(dt), pattern, flags=re.DOTALL
+        r"%(.?)", lambda match: lookup(_FORMAT_CODES, match[1], "strftime format code")(dt), pattern, flags=re.DOTALL
     )
 
 
@@ -117,3 +120,19 @@ def subtract_days(value: date, days: int) -> date:
 def days_between(end: date, start: date) -> int:
     """Evaluate DATE - DATE, in days."""
     return date_to_days(end) - date_to_days(start)
+
+
+def truncate_to_date(text: str) -> date:
+    """Evaluate CAST(text AS DATE), which unlike an implicit conversion drops a time of day. Raises 22P02."""
+    try:
+        return read_timestamp(text.strip()).date()
+    except (ValueError, OverflowError):
+        value: date = CASTS[Type.DATE](text)
+        return value
+
+
+def to_sqlite_text(value: date | time) -> str:
+    """Format a date, a time or a timestamp as SQLite does: in whole seconds and without a time zone."""
+    if isinstance(value, datetime):
+        return to_timestamp(value).isoformat(" ", "seconds")
+    return value.isoformat("seconds") if isinstance(value, time) else value.isoformat()

@@ -17,6 +17,7 @@ from decimal import (
     Overflow,
 )
 from functools import partial
+from math import isinf
 from typing import Any
 
 from argosy.sql.base import values
@@ -24,7 +25,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
 from argosy.sql.functions import scalar
-from argosy.sql.functions.scalar import Signature
+from argosy.sql.functions.arithmetic import decimal_remainder
+from argosy.sql.functions.signature import Signature
 
 # The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
 EXACT_CONTEXT = Context(
@@ -37,7 +39,9 @@ EXACT_CONTEXT = Context(
 
 def from_literal(text: str) -> Decimal:
     """Return the value of a decimal literal. Raises 22003 if it is too large for REAL."""
-    check_real(float(text))
+    if isinf(float(text)):
+        hint = "REAL has no infinity, which SQLite writes as 1e999; use NULL or a finite number"
+        raise SqlError("22003", f"value is out of range for REAL: {text[:40]}", hint=hint)
     return normalize_numeric(EXACT_CONTEXT.plus(Decimal(text)))
 
 
@@ -76,7 +80,7 @@ ARITHMETIC = {
     "-": _checked_operator(EXACT_CONTEXT.subtract),
     "*": _checked_operator(EXACT_CONTEXT.multiply),
     "/": _checked_operator(EXACT_CONTEXT.divide),
-    "%": _checked_operator(values.decimal_remainder),
+    "%": _checked_operator(decimal_remainder),
 }
 
 

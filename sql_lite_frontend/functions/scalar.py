@@ -1,17 +1,17 @@
-"""Scalar functions: their signatures, implementations and overload resolution.
+"""Scalar functions: their signatures and the most basic implementations.
 
 All functions here are strict: they return NULL if any argument is NULL. COALESCE, NULLIF and the other non-strict
-functions are special forms in sql_lite_frontend/planner/binder.py.
+functions are special forms in sql_lite_frontend/planner/binding/.
 """
 
 import math
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal
+from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import TEMPORAL_TYPES, Type
+from argosy.sql.base.types import Type
 from argosy.sql.base.values import (
     DECIMAL_CONTEXT,
     NUMERIC_PLACES_MAX,
@@ -21,20 +21,13 @@ from argosy.sql.base.values import (
     normalize_numeric,
 )
 from argosy.sql.functions import date_time
+from argosy.sql.functions.library import json_values, numbers, patterns, templates, times
+from argosy.sql.functions.library import text as text_functions
+from argosy.sql.functions.signature import Overloads, Signature, check_length, check_text_length
 
-TEXT_CHARS_MAX = 1 << 20  # longest text that a function may build, counted in characters
 ROUND_PLACES_MAX = 300
 
 INT, NUM, REAL, TEXT, BLOB = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, Type.BLOB
-
-
-@dataclass(frozen=True, slots=True)
-class Signature:
-    """One overload of a function."""
-
-    argument_types: tuple[Type, ...]
-    return_type: Type
-    compute: Callable[..., Any]
 
 
 def _substr(text: Any, start: int, length: int | None = None) -> Any:
@@ -47,14 +40,14 @@ def _substr(text: Any, start: int, length: int | None = None) -> Any:
     return text[max(first, 0) : max(last, 0)]
 
 
-def round_half_away(value: Any, places: int = 0) -> Any:
-    """Round to `places` decimal places, with ties away from zero."""
+def round_half_away(value: Any, places: int = 0, rounding: str = ROUND_HALF_UP) -> Any:
+    """Round to `places` decimal places, by default with ties away from zero."""
     if abs(places) > ROUND_PLACES_MAX:
         raise SqlError("22003", f"ROUND supports at most {ROUND_PLACES_MAX} decimal places")
     exact = value if isinstance(value, Decimal) else Decimal(repr(value))
     if exact.as_tuple().exponent >= -places and places >= 0:  # type: ignore[operator]
         return value
-    result = exact.quantize(Decimal(1).scaleb(-places), rounding=ROUND_HALF_UP, context=WIDE_CONTEXT)
+    result = exact.quantize(Decimal(1).scaleb(-places), rounding=rounding, context=WIDE_CONTEXT)
     return normalize_numeric(result) if isinstance(value, Decimal) else check_real(float(result))
 
 
@@ -67,22 +60,10 @@ def sign(value: Any) -> int:
     return int(value > 0) - int(value < 0)
 
 
-def _check_length(count: int) -> None:
-    """Raise 22003 if a text of `count` characters would be too long."""
-    if count > TEXT_CHARS_MAX:
-        raise SqlError("22003", f"function result exceeds the limit of {TEXT_CHARS_MAX} characters")
-
-
-def check_text_length(text: str) -> str:
-    """Return `text`, or raise 22003 if it is too long."""
-    _check_length(len(text))
-    return text
-
-
 def _replace(text: str, old: str, new: str) -> str:
     if not old:
         return text
-    _check_length(len(text) + text.count(old) * max(0, len(new) - len(old)))
+    check_length(len(text) + text.count(old) * max(0, len(new) - len(old)))
     return text.replace(old, new)
 
 
@@ -134,7 +115,7 @@ def _right(text: str, count: int) -> str:
 
 
 def _repeat(text: str, count: int) -> str:
-    _check_length(len(text) * count)
+    check_length(len(text) * count)
     return text * count
 
 
@@ -143,7 +124,7 @@ def _make_pad(left: bool) -> Callable[..., str]:
         missing = length - len(text)
         if missing <= 0 or not fill:
             return text[: max(0, length)]
-        _check_length(length)
+        check_length(length)
         padding = (fill * (missing // len(fill) + 1))[:missing]
         return padding + text if left else text + padding
 
@@ -160,7 +141,7 @@ def _concat(*texts: Any) -> Any:
     return check_text_length("".join(texts))
 
 
-FUNCTIONS: dict[str, list[Signature]] = {
+FUNCTIONS: Overloads = {
     "abs": [
         Signature((INT,), INT, lambda value: check_integer(abs(value))),
         Signature((NUM,), NUM, Decimal.copy_abs),  # `abs` would round to the default context's precision.
@@ -201,41 +182,46 @@ FUNCTIONS: dict[str, list[Signature]] = {
     "starts_with": [Signature((TEXT, TEXT), Type.BOOLEAN, str.startswith)],
     "ascii": [Signature((TEXT,), INT, lambda text: ord(text[0]) if text else 0)],
     "chr": [Signature((INT,), TEXT, _chr)],
-    "date_part": [Signature((TEXT, each), INT, date_time.date_part) for each in TEMPORAL_TYPES],
-    "date_trunc": [Signature((TEXT, each), Type.TIMESTAMP, date_time.date_trunc) for each in TEMPORAL_TYPES],
-    "later": [Signature((each, INT, TEXT), Type.TIMESTAMP, date_time.add_interval) for each in TEMPORAL_TYPES],
-    "strftime": [Signature((TEXT, each), TEXT, date_time.strftime) for each in TEMPORAL_TYPES],
-    "hex": [Signature((BLOB,), TEXT, lambda value: value.hex().upper())],
+    "strftime": [Signature((TEXT, Type.TIMESTAMP), TEXT, date_time.strftime)],
+    "hex": [
+        Signature((BLOB,), TEXT, lambda value: value.hex().upper()),
+        Signature((TEXT,), TEXT, lambda text: check_text_length(text.encode().hex().upper())),
+    ],
 }
 FUNCTIONS |= {
     name: [Signature((REAL,), REAL, _checked_math(getattr(math, name)))]
-    for name in ("sqrt", "exp", "log10", "sin", "cos", "tan", "asin", "acos", "atan", "radians", "degrees")
+    for name in (
+        "sqrt",
+        "exp",
+        "log10",
+        "sin",
+        "cos",
+        "tan",
+        "asin",
+        "acos",
+        "atan",
+        "radians",
+        "degrees",
+        "cbrt",
+        "log2",
+        "sinh",
+        "cosh",
+        "tanh",
+    )
 }
+for _topic in (json_values, numbers, patterns, templates, text_functions, times):
+    FUNCTIONS |= {name: FUNCTIONS.get(name, []) + signatures for name, signatures in _topic.FUNCTIONS.items()}
+FUNCTIONS["trunc"] += [
+    Signature((each, INT), each, partial(round_half_away, rounding=ROUND_DOWN)) for each in (NUM, REAL)
+]
+FUNCTIONS["btrim"] = FUNCTIONS["trim"]
 FUNCTIONS["strpos"] = FUNCTIONS["instr"]
 FUNCTIONS["ceiling"] = FUNCTIONS["ceil"]
 FUNCTIONS["pow"] = FUNCTIONS["power"]
-FUNCTIONS["substring"] = FUNCTIONS["substr"]
-FUNCTIONS["char_length"] = [FUNCTIONS["length"][0]]
-# The parser generates calls of these functions for CAST to NUMERIC(p, s) and for INTERVAL. Users are not shown them.
-INTERNAL_FUNCTIONS = ("fit", "later")
-PUBLIC_FUNCTIONS = tuple(name for name in FUNCTIONS if name not in INTERNAL_FUNCTIONS)
+FUNCTIONS["substring"] = [*FUNCTIONS["substr"], patterns.SUBSTRING]
+FUNCTIONS["char_length"] = FUNCTIONS["character_length"] = [FUNCTIONS["length"][0]]
+# The parser generates calls of these functions for CAST to NUMERIC(p, s) and for operators. Users are not shown them.
+INTERNAL_FUNCTIONS = ("fit", "interval", "nocase", "similar_to", "glob_match")
+PUBLIC_FUNCTIONS = tuple(name for name in FUNCTIONS if name[0].isalpha() and name not in INTERNAL_FUNCTIONS)
 
 CONCAT = {TEXT: _concat, BLOB: lambda left, right: left + right}
-
-_IMPLICIT_CASTS = {
-    INT: (INT, Type.EXACT_REAL, NUM, REAL),
-    Type.EXACT_REAL: (Type.EXACT_REAL, REAL),
-    NUM: (NUM, REAL),
-    REAL: (REAL,),
-}
-
-
-def resolve_overload(signatures: Sequence[Signature], types: Sequence[Type]) -> Signature | None:
-    """Return the first signature that accepts `types`, or None. NULL matches any type, and numbers may widen."""
-    for signature in signatures:
-        if len(signature.argument_types) == len(types) and all(
-            actual is Type.NULL or expected in _IMPLICIT_CASTS.get(actual, (actual,))
-            for actual, expected in zip(types, signature.argument_types, strict=True)
-        ):
-            return signature
-    return None

@@ -3,7 +3,10 @@
 parser.py       the entry point, the sqlglot dialect, EXPLAIN and SHOW
 dml.py          INSERT, UPDATE and DELETE
 select.py       SELECT, VALUES, set operations and WITH
-expression.py   expressions, types and identifiers
+expression.py   expressions
+calls.py        function calls, casts, types and collations
+conversion.py   positions, names and the rejection of unsupported arguments
+dialect/        extensions of sqlglot's tokenizer and grammar
 ddl.py          CREATE and DROP
 tokens.py       a cursor over tokens, for the statements that sqlglot misreads or does not know
 utility/        the parsers of those statements

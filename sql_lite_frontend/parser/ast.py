@@ -71,6 +71,7 @@ class Call:
     arguments: tuple[Any, ...]
     location: int = -1
     distinct: bool = False
+    order_by: tuple["OrderByItem", ...] = ()  # the order of an aggregate's input
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +82,7 @@ class Cast:
     type: Type
     location: int = -1
     bytea: bool = False
+    declared: str = ""  # as in sql_lite_frontend/base/declared.py
 
 
 @dataclass(frozen=True, slots=True)

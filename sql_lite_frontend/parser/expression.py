@@ -1,4 +1,4 @@
-"""Conversion of expressions from sqlglot to the AST, and helpers shared by the other parser modules."""
+"""Conversion of expressions from sqlglot to the AST."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -6,81 +6,47 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
-from argosy.sql.base.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
-from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, NAME_BYTES_MAX, PARAMETERS_MAX
-from argosy.sql.base.types import TYPES_BY_NAME, Type
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, PARAMETERS_MAX
+from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.exact import from_literal
-from argosy.sql.parser import ast
+from argosy.sql.parser import ast, calls
+from argosy.sql.parser.calls import OPERATOR_NAMES
+from argosy.sql.parser.conversion import (
+    check_args,
+    check_schema,
+    exp,
+    location_of,
+    node_name,
+    parse_identifier,
+    parse_table_name,
+    unsupported,
+)
 
-try:
-    from sqlglot import exp as exp  # also imported from here by the other parser modules
-except ImportError as error:
-    raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
+__all__ = [
+    "OPERATOR_NAMES",
+    "ExpressionParser",
+    "check_args",
+    "exp",
+    "location_of",
+    "node_name",
+    "parse_identifier",
+    "parse_table_name",
+    "unsupported",
+]
 
 COMPARISONS = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
 ARITHMETIC = {exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.DPipe: "||"}
-BINARY_OPERATORS = COMPARISONS | ARITHMETIC
-# Internal operator names of `ast.Call`, which users must not be able to call as functions.
-OPERATOR_NAMES = ("neg", "is_null", "is_true", "is_false", "distinct_from", "like", "ilike")
-IGNORED_ARGS = ("typed", "safe", "big_int")  # sqlglot's internal annotations
-
-
-def location_of(parsed: Any) -> int:
-    """Return the offset of the first token in a sqlglot node, or -1 if unknown."""
-    starts = [each.meta["start"] for each in parsed.walk() if "start" in each.meta]
-    return min(starts, default=-1)
-
-
-def unsupported(parsed: Any, feature: str) -> SqlError:
-    """Return the 0A000 error for an unsupported feature, with a hint if there is an alternative."""
-    return SqlError(
-        "0A000",
-        f"{FEATURE_NAMES.get(feature, feature)} is not supported",
-        location_of(parsed),
-        UNSUPPORTED_HINTS.get(feature, ""),
-    )
-
-
-def node_name(parsed: Any) -> str:
-    """Return the upper-case class name of a sqlglot node."""
-    return type(parsed).__name__.upper()
-
-
-def check_args(parsed: Any, context: str, *allowed: str) -> None:
-    """Raise 0A000 if the node has an argument that is not in `allowed`, so that no syntax is silently ignored."""
-    for name, value in parsed.args.items():
-        if value and name not in allowed and name not in IGNORED_ARGS:
-            culprit = value if isinstance(value, exp.Expression) and location_of(value) >= 0 else parsed
-            word = value if isinstance(value, str) else name.strip("_").replace("_", " ")
-            raise unsupported(culprit, f"{word.upper()} in {context}")
-
-
-def parse_identifier(parsed: Any) -> str:
-    """Return an identifier, folded to lower case unless it is quoted."""
-    if parsed is None:
-        raise SqlError("42601", "expected a name")
-    if not isinstance(parsed, exp.Identifier):
-        raise unsupported(parsed, f"{type(parsed).__name__} instead of a name")
-    name = str(parsed.this) if parsed.args.get("quoted") else str(parsed.this).lower()
-    if not name or len(name.encode("utf-8")) > NAME_BYTES_MAX:
-        raise SqlError("54000", f"a name must be 1 to {NAME_BYTES_MAX} bytes long", location_of(parsed))
-    return name
-
-
-def parse_table_name(parsed: Any) -> ast.TableName:
-    """Convert a plain table reference with an optional alias."""
-    if not isinstance(parsed, exp.Table):
-        raise unsupported(parsed, f"{node_name(parsed)} instead of a table's name")
-    check_args(parsed, "a table", "this", "alias")
-    if not isinstance(parsed.this, exp.Identifier):
-        raise unsupported(parsed, f"{node_name(parsed.this)} instead of a table's name")
-    name = parse_identifier(parsed.this)
-    alias = parsed.args.get("alias")
-    if alias is not None:
-        check_args(alias, "an alias", "this")
-    return ast.TableName(name, name if alias is None else parse_identifier(alias.this), location_of(parsed))
+BITWISE = {
+    exp.BitwiseAnd: "&",
+    exp.BitwiseOr: "|",
+    exp.BitwiseXor: "#",
+    exp.BitwiseLeftShift: "<<",
+    exp.BitwiseRightShift: ">>",
+}
+BINARY_OPERATORS = COMPARISONS | ARITHMETIC | BITWISE
 
 
 class ExpressionParser:
@@ -147,11 +113,14 @@ class ExpressionParser:
 
     def _parse_node(self, parsed: Any) -> Any:
         kind = type(parsed)
-        if kind in (exp.Add, exp.Sub) and isinstance(parsed.expression, exp.Interval):
-            return self._interval_arithmetic(parsed, parsed.expression)
+        if kind in (exp.EQ, exp.NEQ) and (elements := calls.array_elements(parsed)) is not None:
+            test = ast.Call("in", tuple(map(self.parse, (parsed.this, *elements))), location_of(parsed))
+            return test if kind is exp.EQ else ast.Call("not", (test,), test.location)
         if kind in BINARY_OPERATORS:
             check_args(parsed, BINARY_OPERATORS[kind], "this", "expression")
             left, right = self.parse(parsed.this), self.parse(parsed.expression)
+            if calls.is_nocase(parsed.this) or calls.is_nocase(parsed.expression):
+                left, right = (ast.Call("nocase", (each,), each.location) for each in (left, right))
             return ast.Call(BINARY_OPERATORS[kind], (left, right), location_of(parsed))
         if kind is exp.Paren:
             return self.parse(parsed.this)
@@ -161,24 +130,6 @@ class ExpressionParser:
         if method is None:
             raise unsupported(parsed, kind.__name__.upper())
         return method(self, parsed)
-
-    def _interval_arithmetic(self, parsed: Any, interval: Any) -> ast.Call:
-        """Convert the addition or subtraction of an interval, as in `time + INTERVAL '2 hours'`."""
-        check_args(interval, "INTERVAL", "this", "unit")
-        time, count, unit = self.parse(parsed.this), self.parse(interval.this), interval.args.get("unit")
-        if not isinstance(unit, exp.Var):  # This rejects DAY TO HOUR, for example.
-            raise SqlError(
-                "42601",
-                "INTERVAL requires one number and one unit",
-                location_of(interval),
-                "write, for example, INTERVAL '90 minutes'",
-            )
-        if isinstance(count, ast.Constant) and count.type is Type.TEXT:
-            count = ast.Cast(count, Type.INTEGER, count.location)
-        if isinstance(parsed, exp.Sub):
-            count = ast.Call("neg", (count,), location_of(parsed))
-        name = ast.Constant(str(unit.name).lower().removesuffix("s"), Type.TEXT, location_of(parsed))
-        return ast.Call("later", (time, count, name), location_of(parsed))
 
     def _boolean_chain(self, parsed: Any) -> ast.Call:
         """Flatten sqlglot's nested tree for `a AND b AND c` into one call."""
@@ -223,7 +174,8 @@ class ExpressionParser:
         return ast.Constant(None, Type.NULL, location_of(parsed))
 
     def _column(self, parsed: Any) -> Any:
-        check_args(parsed, "a column name", "this", "table")
+        check_args(parsed, "a column name", "this", "table", "db")
+        check_schema(parsed.args.get("db"))
         table = parsed.args.get("table")
         name = "" if table is None else parse_identifier(table)
         if isinstance(parsed.this, exp.Star):
@@ -247,6 +199,9 @@ class ExpressionParser:
     def _not(self, parsed: Any) -> ast.Call:
         return ast.Call("not", (self.parse(parsed.this),), location_of(parsed))
 
+    def _invert(self, parsed: Any) -> ast.Call:
+        return ast.Call("~", (self.parse(parsed.this),), location_of(parsed))
+
     def _neg(self, parsed: Any) -> Any:
         inner = self.parse(parsed.this)
         if isinstance(inner, ast.Constant) and inner.type is Type.EXACT_REAL:
@@ -260,13 +215,9 @@ class ExpressionParser:
     def _is(self, parsed: Any) -> ast.Call:
         other = parsed.expression
         names = {exp.Null: "is_null", exp.Boolean: "is_true" if other.this else "is_false"}
-        if type(other) not in names:
-            raise SqlError(
-                "42601",
-                "IS must be followed by NULL, TRUE or FALSE",
-                location_of(parsed),
-                "use IS NOT DISTINCT FROM to compare two values",
-            )
+        if type(other) not in names:  # In SQLite, `a IS b` is `a IS NOT DISTINCT FROM b`.
+            call = ast.Call("distinct_from", (self.parse(parsed.this), self.parse(other)), location_of(parsed))
+            return ast.Call("not", (call,), call.location)
         return ast.Call(names[type(other)], (self.parse(parsed.this),), location_of(parsed))
 
     def _distinct_from(self, parsed: Any) -> ast.Call:
@@ -322,17 +273,6 @@ class ExpressionParser:
         parts.append(ast.Constant(None, Type.NULL) if default is None else self.parse(default))
         return ast.Call("case", tuple(parts), location_of(parsed))
 
-    def _cast(self, parsed: Any) -> ast.Cast | ast.Call:
-        check_args(parsed, "CAST", "this", "to")
-        location = location_of(parsed)
-        kind, *sizes = self.parse_type(parsed.args["to"], location)
-        cast = ast.Cast(self.parse(parsed.this), kind, location, bytea="bytea" in parsed.args["to"].meta)
-        return (
-            ast.Call("fit", (cast, *(ast.Constant(each, Type.INTEGER, location) for each in sizes)), location)
-            if sizes[0]
-            else cast
-        )
-
     def _filter(self, parsed: Any) -> ast.Call:
         """Rewrite `f(x) FILTER (WHERE c)` as `f(CASE WHEN c THEN x END)`, since aggregates ignore NULL."""
         call = self.parse(parsed.this)
@@ -351,47 +291,9 @@ class ExpressionParser:
         name = ast.Constant(str(parsed.this.name).lower(), Type.TEXT, location_of(parsed))
         return ast.Call("date_part", (name, self.parse(parsed.expression)), location_of(parsed))
 
-    def _call(self, parsed: Any) -> ast.Call:
-        check_args(parsed, "a function call", "this", "expressions")
-        arguments, distinct = list(parsed.expressions), False
-        if str(parsed.this).lower() == "position" and len(arguments) == 1 and isinstance(arguments[0], exp.In):
-            check_args(arguments[0], "POSITION", "this", "field")
-            part, text = self.parse(arguments[0].this), self.parse(arguments[0].args.get("field"))
-            return ast.Call("instr", (text, part), location_of(parsed))
-        if len(arguments) == 1 and isinstance(arguments[0], exp.Distinct):
-            check_args(arguments[0], "DISTINCT", "expressions")
-            arguments, distinct = list(arguments[0].expressions), True
-        name = str(parsed.this).lower()
-        if name in OPERATOR_NAMES:
-            raise SqlError("42883", f"function {name} does not exist", location_of(parsed))
-        return ast.Call(name, tuple(self.parse(each) for each in arguments), location_of(parsed), distinct)
 
-    def parse_type(self, parsed: Any, location: int) -> tuple[Type, int, int]:
-        """Convert a type name to (type, digits, scale). The last two are 0 except for NUMERIC(p, s). Raises 0A000."""
-        name = parsed.this.name if hasattr(parsed.this, "name") else str(parsed.this)
-        kind = TYPES_BY_NAME.get(name)
-        check_args(parsed, "a type", "this", "expressions", "nested" if not parsed.args.get("nested") else "")
-        sizes = [str(each.this) for each in parsed.expressions]
-        if kind is None or (sizes and kind is not Type.NUMERIC):
-            hint = (
-                "write the type without a length or precision"
-                if kind
-                else "supported types are " + ", ".join(sorted(set(map(str, TYPES_BY_NAME.values()))))
-            )
-            title = name + f"({', '.join(sizes)})" * bool(sizes)
-            raise SqlError("0A000", f"type {title[:40]} is not supported", location, hint)
-        if not sizes:
-            return kind, 0, 0
-        if not all(each.isdigit() for each in sizes) or len(sizes) > 2:
-            raise SqlError("42601", "NUMERIC precision and scale must be integers, as in NUMERIC(10, 2)", location)
-        digits, scale = int(sizes[0]), int(sizes[1]) if len(sizes) == 2 else 0
-        if not 1 <= digits <= NUMERIC_DIGITS_MAX or scale > digits:
-            raise SqlError(
-                "42601",
-                f"NUMERIC precision must be 1 to {NUMERIC_DIGITS_MAX}, and the scale cannot exceed it",
-                location,
-            )
-        return kind, digits, scale
+def _delegate(convert: Callable[[calls.Convert, Any], Any]) -> Callable[[ExpressionParser, Any], Any]:
+    return lambda expressions, parsed: convert(expressions.parse, parsed)
 
 
 _HANDLERS: dict[type, Any] = {
@@ -415,8 +317,12 @@ _HANDLERS: dict[type, Any] = {
     exp.ILike: ExpressionParser._like,
     exp.Escape: ExpressionParser._escape,
     exp.Case: ExpressionParser._case,
-    exp.Cast: ExpressionParser._cast,
-    exp.Anonymous: ExpressionParser._call,
+    exp.BitwiseNot: ExpressionParser._invert,
+    exp.Cast: _delegate(calls.convert_cast),
+    exp.Collate: _delegate(calls.convert_collate),
+    exp.AtTimeZone: _delegate(calls.convert_time_zone),
+    exp.WithinGroup: _delegate(calls.convert_within_group),
+    exp.Anonymous: _delegate(calls.convert_call),
     exp.Filter: ExpressionParser._filter,
     exp.Extract: ExpressionParser._extract,
 }

@@ -18,9 +18,12 @@ from itertools import islice, pairwise
 from typing import Any
 
 from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
+from argosy.sql.base.lexical import unterminated
 from argosy.sql.base.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
 from argosy.sql.parser import ast
 from argosy.sql.parser.ddl import parse_create, parse_drop
+from argosy.sql.parser.dialect import quoting
+from argosy.sql.parser.dialect.grammar import OPERATOR_TOKENS, ExpressionGrammar
 from argosy.sql.parser.dml import parse_delete, parse_insert, parse_update, standard_insert
 from argosy.sql.parser.expression import (
     node_name,
@@ -64,14 +67,16 @@ class Argosy(Dialect):
         COMMANDS: set[TokenType] = set()  # noqa: RUF012
         KEYWORDS: dict[str, TokenType] = {  # noqa: RUF012
             **tokens.Tokenizer.KEYWORDS,
+            **OPERATOR_TOKENS,
             "GROUPS": TokenType.ROWS,  # sqlglot would take it for the name of a window.
             "INT8": TokenType.BIGINT,
         }
 
-    class Parser(parser.Parser):  # noqa: D106
+    class Parser(ExpressionGrammar):  # noqa: D106
         FUNCTIONS: dict[str, Any] = {}  # noqa: RUF012
         FUNCTION_PARSERS: dict[str, Any] = {  # noqa: RUF012
             **{name: parser.Parser.FUNCTION_PARSERS[name] for name in ("CAST", "EXTRACT")},
+            **ExpressionGrammar.KEYWORD_FUNCTIONS,
             "SUBSTRING": _parse_substring,
         }
         NO_PAREN_FUNCTIONS: dict[TokenType, Any] = {}  # noqa: RUF012
@@ -87,27 +92,6 @@ class Argosy(Dialect):
         NESTED_TYPE_TOKENS: set[TokenType] = set()  # noqa: RUF012
         IS_PREDICATE_PRECEDENCE = parser.IsPredicatePrecedence.EQUALITY  # `a = b IS NULL` is `(a = b) IS NULL`.
         _backtracks = 0
-
-        def _parse_interval(self: Any, *arguments: Any, **options: Any) -> Any:
-            """Parse an interval. Unless a string, a number or a unit follows, `interval` is a column name."""
-            index, following = self._index, self._next and self._next.token_type
-            if following in self.FACTOR or following is TokenType.NOT:
-                return None
-            interval = parser.Parser._parse_interval(self, *arguments, **options)
-            if isinstance(interval, exp.Interval) and following not in (TokenType.STRING, TokenType.NUMBER):
-                unit = interval.args.get("unit")
-                if not unit or unit.name.upper() not in _dialect.VALID_INTERVAL_UNITS:
-                    self._retreat(index)
-                    return None
-            return interval
-
-        def _parse_types(self: Any, *arguments: Any, **options: Any) -> Any:
-            """Parse a type, and mark it if it is spelled BYTEA: sqlglot does not distinguish that from BLOB."""
-            first = self._curr
-            data_type = parser.Parser._parse_types(self, *arguments, **options)
-            if data_type is not None and first.text.upper() == "BYTEA":
-                data_type.meta["bytea"] = True
-            return data_type
 
         def _parse_update(self: Any) -> Any:
             """Parse UPDATE with each clause once and in order. sqlglot would keep only the last of two WHEREs."""
@@ -208,16 +192,10 @@ def _syntax_text(token: Token) -> str:
 def _tokenize(text: str) -> list[Token]:
     check_text(text)
     try:
-        tokens: list[Token] = _dialect.tokenize(text)
+        tokens: list[Token] = quoting.tokenize(text, _dialect.tokenize)
     except TokenError:
         terminated = _TERMINATED_PREFIX.match(text)
-        location = terminated.end() if terminated else 0
-        raise SqlError(
-            "42601",
-            "unterminated string, quoted name or comment",
-            location,
-            "write '' for a single quote inside a string",
-        ) from None
+        raise unterminated(terminated.end() if terminated else 0) from None
     check_tokens((_syntax_text(token), token.token_type in _TYPE_OR_FUNCTION_TOKENS, token.start) for token in tokens)
     for token in tokens:
         followed_by_letter = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()

@@ -4,15 +4,17 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.calls import SPECIAL_FORMS, bind_call
+from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, EnvironmentSource, is_now
 from argosy.sql.planner.binding.coercion import (
     assignment_cast,
     bind_comparison,
+    bind_parameter,
     cast,
     coerce_number,
     explicit_cast,
@@ -21,7 +23,6 @@ from argosy.sql.planner.binding.coercion import (
     to_client_type,
     unify_types,
 )
-from argosy.sql.planner.binding.environment import ENVIRONMENT_FORMS, EnvironmentSource
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
 
 __all__ = [
@@ -125,16 +126,19 @@ class Binder:
         self._param_types = param_types
         self._param_positions = param_positions
         self._hook = hook
+        self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
         self._environment = environment
 
     def bind(self, node: Any) -> Expression:
         """Bind an AST expression. Raises SqlError with the position in the text."""
-        expression = self._hook(node)
+        expression = self._shared.get(id(node)) or self._hook(node)
         if expression is not None:
             return expression
         match node:
             case ast.Constant(value, sql_type):
                 return Constant(value, sql_type)
+            case ast.Column("", name) if name in CLOCK_KEYWORDS:
+                return self.scope.try_resolve(node) or self._bind_call(ast.Call(name, (), node.location))
             case ast.Column():
                 return self.scope.resolve(node)
             case ast.ResolvedColumn(field):
@@ -142,15 +146,34 @@ class Binder:
                 return field
             case ast.Parameter(name):
                 position = self._param_positions[name] if isinstance(name, str) else name
-                return nodes.Parameter(position, *self._param_types[position])
+                return bind_parameter(position, self._param_types[position])
             case ast.Cast():
-                return explicit_cast(self.bind(node.argument), node)
+                value = self.bind(node.argument)
+                if node.type in (*TEMPORAL_TYPES, Type.TIME) and is_now(value):
+                    value = self._bind_call(ast.Call("now", (), node.location))
+                return explicit_cast(value, node)
             case ast.WindowCall():
                 message = "a window function is only allowed in SELECT and ORDER BY, and cannot be nested"
                 raise SqlError("42P20", message, node.location, "compute it in a subquery or a WITH query")
             case ast.Star():
                 raise SqlError("42601", "* cannot be used as a value", node.location)
         assert isinstance(node, ast.Call), f"unknown expression node: {node!r}"
+        shared = _shared_operand(node)
+        return self._bind_call(node) if shared is None else self._bind_sharing(shared, node)
+
+    def _bind_sharing(self, shared: Any, node: ast.Call) -> Expression:
+        """Bind a call that compares one operand several times, so that a volatile operand is evaluated once."""
+
+        def build(value: Expression) -> Expression:
+            self._shared[id(shared)] = value
+            try:
+                return self._bind_call(node)
+            finally:
+                del self._shared[id(shared)]
+
+        return nodes.evaluate_once(self.bind(shared), build)
+
+    def _bind_call(self, node: ast.Call) -> Expression:
         if node.name in AGGREGATES and (len(node.arguments) == 1 or node.name not in ("min", "max")):
             raise SqlError(
                 "42803",
@@ -165,7 +188,7 @@ class Binder:
         args = tuple(bind(each) for each in node.arguments)
         if node.name in SESSION_FUNCTIONS:
             return bind_session_function(node.name, args, self.environment(node.name, node.location), node.location)
-        if (form := ENVIRONMENT_FORMS.get(node.name)) is not None:
+        if (form := CLOCK_FORMS.get(node.name)) is not None:
             return form(args, lambda: self.environment(node.name, node.location), node.location)
         return bind_call(node.name, args, node.location)
 
@@ -179,6 +202,16 @@ class Binder:
     def bind_condition(self, node: Any) -> Expression:
         """Bind an expression that must be BOOLEAN."""
         return require_boolean(self.bind(node), node.location)
+
+
+def _shared_operand(node: ast.Call) -> Any | None:
+    """Return the `x` of `CASE x WHEN …` or of `x BETWEEN …`, which the parser has put into each comparison."""
+    if node.name not in ("case", "and"):
+        return None
+    match node.arguments[:-1:2] if node.name == "case" else node.arguments:
+        case (ast.Call(_, (ast.Call() as first, _)), ast.Call(_, (second, _)), *_) if first is second:
+            return first
+    return None
 
 
 def no_hook(_: Any) -> None:

@@ -9,6 +9,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import assignment_cast
+from argosy.sql.planner.binding.coercion import fit_declared
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.row_decoder import compile_decoder
@@ -61,7 +62,7 @@ def coerce_to_column(column: Column, value: Expression, location: int) -> Expres
         expression = Operation(
             f"fit_{column.digits}_{column.scale}", (expression,), column.type, expression.nullable, fit
         )
-    return enforce_not_null(column, expression)
+    return enforce_not_null(column, fit_declared(expression, column.declared, column.name))
 
 
 def enforce_not_null(column: Column, value: Expression) -> Expression:

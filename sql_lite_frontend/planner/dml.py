@@ -13,7 +13,8 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Scope, to_client_type
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.coercion import to_result
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.planner.columns import (
     coerce_to_column,
@@ -61,7 +62,7 @@ class DmlPlanner:
             return None
         clause = ClauseBinder(self._context, scope)
         outputs = expand_stars(statement.returning, scope)
-        expressions = tuple(to_client_type(clause.bind(each.expression)) for each in outputs)
+        expressions = tuple(to_result(clause.bind(each.expression)) for each in outputs)
         clause.reject_correlated("RETURNING", outputs[0].expression.location)
         others = tuple(each for each in nodes.referenced_fields(*expressions) if each not in fields)
         return plan.Returning((*fields, *others), expressions, output_names(outputs), others)

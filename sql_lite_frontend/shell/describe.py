@@ -8,6 +8,7 @@ from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.scalar import FUNCTIONS, PUBLIC_FUNCTIONS
 from argosy.sql.parser.expression import OPERATOR_NAMES
 from argosy.sql.planner.binder import SPECIAL_FORMS
+from argosy.sql.planner.binding.clock import CLOCK_FORMS
 from argosy.sql.planner.dml import column_default
 from argosy.sql.shell.console.arguments import find_table, parse_name, parse_name_list, split_word
 from argosy.sql.shell.console.errors import ShellError
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
 COLUMN_HEADERS = ("column", "type", "null", "default", "key")
 CHECK_HEADERS = ("check", "condition")
-NON_FUNCTION_FORMS = ("||", "in", "case")  # Special forms that are not written as function calls.
+NON_FUNCTION_FORMS = ("||", "->>", "in", "case")  # Special forms that are not written as function calls.
 INDEX_HEADERS = ("table", "index", "columns", "unique", "state")
 
 
@@ -96,7 +97,7 @@ def list_functions(shell: "Shell", _: str) -> None:
         for each in PUBLIC_FUNCTIONS
         for overload in FUNCTIONS[each]
     ]
-    generic = {*AGGREGATES, *SPECIAL_FORMS}.difference(OPERATOR_NAMES, NON_FUNCTION_FORMS)
+    generic = {*AGGREGATES, *SPECIAL_FORMS, *CLOCK_FORMS}.difference(OPERATOR_NAMES, NON_FUNCTION_FORMS)
     shell.show(("function", "takes", "gives"), iter([sorted([*overloads, *((each, "…", "") for each in generic)])]))
 
 

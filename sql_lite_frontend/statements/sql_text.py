@@ -27,7 +27,7 @@ def format_literal(value: Any) -> str:
     """Return a constant expression that stores exactly `value` in a column of its type."""
     if value is None:
         return "NULL"
-    match sql_type := SQL_TYPES[type(value)]:
+    match sql_type := Type.TIMESTAMPTZ if getattr(value, "tzinfo", None) else SQL_TYPES[type(value)]:
         case Type.TEXT:
             return _text_literal(value)
         case Type.BLOB:
@@ -36,7 +36,7 @@ def format_literal(value: Any) -> str:
             return "TRUE" if value else "FALSE"
         case Type.NUMERIC:
             return _numeric_literal(value)
-        case Type.DATE | Type.TIMESTAMP:
+        case Type.DATE | Type.TIMESTAMP | Type.TIMESTAMPTZ | Type.TIME | Type.INTERVAL | Type.UUID:
             return f"{sql_type} '{to_text(value)}'"
     text = repr(value)
     return "CAST('-0.0' AS REAL)" if text == "-0.0" else text  # A zero literal has no sign.
@@ -66,7 +66,7 @@ def _numeric_literal(value: Decimal) -> str:
 
 def format_type(column: Column) -> str:
     """Return the column's type with its parameters."""
-    return f"NUMERIC({column.digits}, {column.scale})" if column.digits else str(column.type)
+    return f"NUMERIC({column.digits}, {column.scale})" if column.digits else column.declared or str(column.type)
 
 
 def create_statements(table: Table, multiline: bool = False) -> list[str]:

@@ -1,9 +1,9 @@
 """The format of row values, designed to be unpacked with a single `struct` call.
 
     header       1 + the layout version, and one bit per column that is set for NULL
-    fixed part   per column: 8 bytes for INTEGER, REAL and TIMESTAMP, 4 for DATE, 1 for BOOLEAN,
+    fixed part   per column: 8 bytes for INTEGER, REAL, TIME, TIMESTAMP and TIMESTAMPTZ, 4 for DATE, 1 for BOOLEAN,
                  and for other types the 4-byte end offset of the column's data
-    data         the bytes of the TEXT, BLOB and NUMERIC columns, concatenated
+    data         the bytes of the columns of those other types, concatenated
 
 A reader unpacks the columns that it needs and skips the rest, so a row without NULLs costs one call and one comparison.
 Primary key columns are stored here too, and the key serves only for ordering. sql_lite_frontend/storage/row_decoder.py
@@ -18,15 +18,34 @@ from decimal import Decimal
 from functools import lru_cache
 from struct import Struct
 from typing import Any, NamedTuple
+from uuid import UUID
 
+from argosy.sql.base.interval import Interval
+from argosy.sql.base.temporal import micros_to_time, time_to_micros
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import date_to_days, days_to_date, micros_to_timestamp, timestamp_to_micros
+from argosy.sql.base.values import (
+    EPOCH_UTC,
+    MICROSECOND,
+    date_to_days,
+    days_to_date,
+    micros_to_timestamp,
+    timestamp_to_micros,
+)
 
 FIRST_VERSION_BYTE = 1
 LAYOUT_VERSIONS_MAX = 32  # A table that would need more is rewritten.
-FIXED_WIDTH_CODES = {Type.INTEGER: "q", Type.REAL: "d", Type.TIMESTAMP: "q", Type.DATE: "i", Type.BOOLEAN: "?"}
+FIXED_WIDTH_CODES = {
+    Type.INTEGER: "q",
+    Type.REAL: "d",
+    Type.TIMESTAMP: "q",
+    Type.DATE: "i",
+    Type.BOOLEAN: "?",
+    Type.TIMESTAMPTZ: "q",
+    Type.TIME: "q",
+}
 CODE_SIZES = {"q": 8, "d": 8, "i": 4, "?": 1, "I": 4}
 END_OFFSET_CODE = "I"
+INTERVAL_PARTS = Struct("<iiq")  # months, days and microseconds
 
 
 def _decode_decimal(stored: bytes) -> Decimal:
@@ -39,12 +58,24 @@ VALUE_DECODERS: dict[Type, Callable[[Any], Any]] = {
     Type.NUMERIC: _decode_decimal,
     Type.DATE: days_to_date,
     Type.TIMESTAMP: micros_to_timestamp,
+    Type.TIMESTAMPTZ: lambda micros: EPOCH_UTC + micros * MICROSECOND,
+    Type.TIME: micros_to_time,
+    Type.INTERVAL: lambda stored: Interval(*INTERVAL_PARTS.unpack(stored)),
+    Type.UUID: lambda stored: UUID(bytes=stored),
+    Type.JSON: bytes.decode,
+    Type.JSONB: bytes.decode,
 }
 VALUE_ENCODERS: dict[Type, Callable[[Any], Any]] = {
     Type.TEXT: str.encode,
     Type.NUMERIC: lambda value: str(value).encode("ascii"),
     Type.DATE: date_to_days,
     Type.TIMESTAMP: timestamp_to_micros,
+    Type.TIMESTAMPTZ: timestamp_to_micros,
+    Type.TIME: time_to_micros,
+    Type.INTERVAL: lambda value: INTERVAL_PARTS.pack(*value.parts),
+    Type.UUID: lambda value: value.bytes,
+    Type.JSON: str.encode,
+    Type.JSONB: str.encode,
 }
 
 # The filler that is stored for a NULL. Readers ignore it because the column's NULL bit is set.
@@ -57,6 +88,12 @@ NULL_PLACEHOLDERS: dict[Type, Any] = {
     Type.BLOB: b"",
     Type.DATE: days_to_date(0),
     Type.TIMESTAMP: micros_to_timestamp(0),
+    Type.TIMESTAMPTZ: EPOCH_UTC,
+    Type.TIME: micros_to_time(0),
+    Type.INTERVAL: Interval(0, 0, 0),
+    Type.UUID: UUID(int=0),
+    Type.JSON: "",
+    Type.JSONB: "",
 }
 
 

@@ -9,7 +9,9 @@ from collections.abc import Callable, Sequence
 from datetime import date, datetime, time
 from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
+from argosy.sql.base.interval import Interval
 from argosy.sql.expression.compiler import Rows
 
 NATIVE_TYPES = frozenset((type(None), bool, int, float, str))
@@ -19,6 +21,8 @@ CONVERTERS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     date: (date.toordinal, date.fromordinal),
     datetime: (datetime.isoformat, datetime.fromisoformat),
     time: (time.isoformat, time.fromisoformat),
+    Interval: (lambda value: value.parts, lambda parts: Interval(*parts)),
+    UUID: (str, UUID),
 }
 DECODERS = {kind.__name__: decode for kind, (_, decode) in CONVERTERS.items()}
 NATIVE, MIXED, RETAINED = "native", "mixed", "retained"

@@ -9,8 +9,8 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
+from argosy.sql.parser.calls import check_collation, parse_column_type
 from argosy.sql.parser.ddl import StoredExpressionParser
-from argosy.sql.parser.expression import exp
 from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.sequence import read_sequence_options
 
@@ -25,7 +25,6 @@ SERIAL_TYPES = {
     **dict.fromkeys(("SERIAL", "SERIAL4", "BIGSERIAL", "SERIAL8"), ""),
     **dict.fromkeys(("SMALLSERIAL", "SERIAL2"), "SMALLINT"),
 }
-CODE_POINT_COLLATIONS = ("binary", "c", "posix", "default", "ucs_basic", "pg_c_utf8", "c.utf-8", "c.utf8")
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
 
 
@@ -123,11 +122,7 @@ def _bracketed_expression(reader: TokenReader, context: str) -> tuple[Any, str]:
 def read_collation(reader: TokenReader) -> None:
     """Read the name after COLLATE. Raises 0A000 unless it orders text by code point, as Argosy does."""
     location = reader.location
-    reader.accept("PG_CATALOG", ".")
-    name = reader.name()
-    if name.lower() not in CODE_POINT_COLLATIONS:
-        hint = "text is compared by code point; use lower(x), an index on lower(x), or ILIKE to ignore case"
-        raise SqlError("0A000", f"COLLATE {name} is not supported", location, hint)
+    check_collation(reader.name(), location)
 
 
 def read_identity(reader: TokenReader) -> tuple[str, ast.SequenceOptions]:
@@ -303,23 +298,9 @@ class TableElements:
                 name, Type.INTEGER, True, None, location=location, declared=SERIAL_TYPES[word], generation="serial"
             )
         parsed, _ = reader.parse("types")
-        self._add_length_check(parsed, name, location)
-        kind, digits, scale = StoredExpressionParser("a type").parse_type(parsed, location)
+        kind, digits, scale, declared = parse_column_type(parsed, location)
         rowid_type = word == "INTEGER" and reader.index == start + 1
-        return ast.ColumnDef(name, kind, False, None, digits, scale, location, rowid_type=rowid_type)
-
-    def _add_length_check(self, kind: Any, name: str, location: int) -> None:
-        """Convert VARCHAR(n) to TEXT with a CHECK constraint on the length."""
-        if kind.this is not exp.DataType.Type.VARCHAR or len(kind.expressions) != 1:
-            return
-        max_length = str(kind.expressions[0].this)
-        if not max_length.isdigit():
-            raise SqlError("42601", "VARCHAR length must be an integer, as in VARCHAR(50)", location)
-        kind.set("expressions", [])
-        length = ast.Call("length", (ast.Column("", name, location),), location)
-        condition = ast.Call("<=", (length, ast.Constant(int(max_length), Type.INTEGER, location)), location)
-        quoted = name.replace('"', '""')
-        self.checks.append(ast.CheckDef("", condition, f'(length("{quoted}") <= {max_length})', location))
+        return ast.ColumnDef(name, kind, False, None, digits, scale, location, declared, rowid_type=rowid_type)
 
     def _read_column_constraint(self, name: str, columns: Columns) -> bool:
         """Read a constraint that could also be a table constraint, and return whether there was one."""

@@ -2,6 +2,8 @@
 
 coercion.py      casts, implicit conversions and comparisons
 calls.py         operators and function calls
-environment.py   functions that read the clock or are random
+overloads.py     the choice among the overloads of a function
+json_forms.py    JSON functions that take values of any type
+clock.py         the clock, random values and SQLite's date functions
 session.py       functions that use a sequence or the session
 """

@@ -1,18 +1,24 @@
 """Binding of operators and function calls."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
-from typing import Any
+from functools import partial
 
 from argosy.sql.base.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
-from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, common_type
-from argosy.sql.base.values import ARITHMETIC, ilike, like
-from argosy.sql.expression.nodes import Constant, Expression, Operation
-from argosy.sql.functions import date_time, exact, scalar
+from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, TEXT_FORM_TYPES, Type, common_type
+from argosy.sql.base.values import ilike, like
+from argosy.sql.expression.nodes import Constant, Expression, Operation, evaluate_once
+from argosy.sql.functions import exact, scalar
 from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.arithmetic import ARITHMETIC, calculate_any
+from argosy.sql.functions.library import json_values, text, times
+from argosy.sql.functions.signature import Signature
 from argosy.sql.planner.binding.coercion import (
+    Form,
+    adapt_literals,
     bind_comparison,
+    can_read,
     cast,
     coerce_number,
     coerce_operands,
@@ -20,8 +26,11 @@ from argosy.sql.planner.binding.coercion import (
     is_text_literal,
     require_boolean,
     strict,
+    to_result,
     unify_types,
 )
+from argosy.sql.planner.binding.json_forms import JSON_FORMS
+from argosy.sql.planner.binding.overloads import bind_overload
 
 COMPARISONS = ("=", "<>", "<", "<=", ">", ">=")
 
@@ -46,22 +55,13 @@ def _resolve_call(name: str, args: tuple[Expression, ...], location: int) -> Exp
     form = SPECIAL_FORMS.get(name)
     if form is not None:
         return form(args, location)
-    types = [each.type for each in args]
     signatures = scalar.FUNCTIONS.get(name, [])
-    if Type.EXACT_REAL in types:
+    if any(each.type is Type.EXACT_REAL for each in args):
         signatures = exact.FUNCTIONS.get(name, []) + signatures
-    signature = scalar.resolve_overload(signatures, types)
-    for position in [position for position, each in enumerate(args) if is_text_literal(each)]:
-        signature = signature or scalar.resolve_overload(
-            signatures, [*types[:position], Type.TIMESTAMP, *types[position + 1 :]]
-        )
-    if signature is None:
+    bound = bind_overload(name, signatures, args, location)
+    if bound is None:
         raise _unknown_function_error(name, args, location)
-    arguments = tuple(
-        each if each.type is Type.NULL else cast(each, sql_type, location)
-        for each, sql_type in zip(args, signature.argument_types, strict=True)
-    )
-    return strict(name, arguments, signature.return_type, signature.compute)
+    return bound
 
 
 def _unknown_function_error(name: str, args: tuple[Expression, ...], location: int) -> SqlError:
@@ -73,29 +73,41 @@ def _unknown_function_error(name: str, args: tuple[Expression, ...], location: i
         hint = f"did you mean {suggestions[0]}?" if suggestions else "list the functions with \\df in argosy sql"
         hint = UNSUPPORTED_HINTS.get(f"{name.upper()}()", hint)
         return SqlError("42883", f"function {name[:60]} does not exist", location, hint)
+    if not name[0].isalpha():
+        return SqlError("42804", f"operator {name} cannot be applied to {types.replace(',', ' and')}", location)
     hint = " or ".join(f"{name}({', '.join(map(str, overload.argument_types))})" for overload in overloads)
     return SqlError("42883", f"function {name}({types}) does not exist", location, f"use {hint}"[:200])
 
 
-DATE_ARITHMETIC: dict[tuple[str, Type, Type], tuple[Type, Callable[..., Any]]] = {
-    ("+", Type.DATE, Type.INTEGER): (Type.DATE, date_time.add_days),
-    ("-", Type.DATE, Type.INTEGER): (Type.DATE, date_time.subtract_days),
-    ("-", Type.DATE, Type.DATE): (Type.INTEGER, date_time.days_between),
-}
+def _other_arithmetic(name: str, left: Expression, right: Expression, location: int) -> Expression | None:
+    """Bind an operator on dates, times, intervals or JSON, or return None if there is none for these types."""
+    if name == "-" and Type.DATE in (left.type, right.type):
+        left, right = (cast(each, Type.DATE, location) if _may_be_date(each) else each for each in (left, right))
+    signatures = json_values.SUBTRACT if name == "-" and left.type is Type.JSONB else times.OPERATORS.get(name, [])
+    return bind_overload(name, signatures, (left, right), location)
+
+
+def _may_be_date(value: Expression) -> bool:
+    return is_text_literal(value) and not (
+        isinstance(value, Constant) and can_read(value.value, Type.INTERVAL) and not can_read(value.value, Type.DATE)
+    )
 
 
 def _arithmetic(name: str, left: Expression, right: Expression, location: int) -> Expression:
-    if name == "-" and Type.DATE in (left.type, right.type):
-        left, right = (cast(each, Type.DATE, location) if is_text_literal(each) else each for each in (left, right))
-    date_operator = DATE_ARITHMETIC.get((name, left.type, right.type))
-    if date_operator is not None:
-        return strict(name, (left, right), *date_operator)
+    if left.type in TEXT_FORM_TYPES or right.type in TEXT_FORM_TYPES:
+        if (bound := _other_arithmetic(name, left, right, location)) is not None:
+            return bound
+    elif common_type(left.type, right.type) is Type.ANY:
+        operands = cast(left, Type.ANY, location), cast(right, Type.ANY, location)
+        return strict(name, operands, Type.ANY, partial(calculate_any, name))
+    elif Type.TEXT in (left.type, right.type):
+        left, right = adapt_literals((left, right))
     left, right = coerce_number(left, right), coerce_number(right, left)
     sql_type = common_type(left.type, right.type)
     if sql_type is Type.NULL:
         return Constant(None, Type.INTEGER)
     if sql_type not in NUMBER_TYPES:
-        if sql_type in TEMPORAL_TYPES:
+        if sql_type in (*TEMPORAL_TYPES, Type.TIME, Type.INTERVAL):
             hint = "add an interval such as INTERVAL '1 hour', or use EXTRACT(EPOCH FROM …) to get seconds"
         else:
             hint = "arithmetic requires numbers; use || to concatenate text"
@@ -109,11 +121,22 @@ def _arithmetic(name: str, left: Expression, right: Expression, location: int) -
 
 
 def _negate(args: tuple[Expression, ...], location: int) -> Expression:
+    if args[0].type is Type.INTERVAL:
+        return strict("neg", args, Type.INTERVAL, times.negate)
     return _arithmetic("-", Constant(0, Type.INTEGER), args[0], location)
+
+
+def _may_be_jsonb(value: Expression) -> bool:
+    if isinstance(value, Constant) and value.type is Type.TEXT:
+        return can_read(value.value, Type.JSONB)
+    return value.type in (Type.JSON, Type.JSONB, Type.NULL) or is_text_literal(value)
 
 
 def _concat_operator(args: tuple[Expression, ...], location: int) -> Expression:
     kinds = {each.type for each in args} - {Type.NULL}
+    if Type.JSONB in kinds and all(_may_be_jsonb(each) for each in args):
+        operands = tuple(cast(each, Type.JSONB, location) for each in args)
+        return strict("||", operands, Type.JSONB, json_values.concatenate)
     sql_type = Type.BLOB if kinds == {Type.BLOB} else Type.TEXT
     if Type.BLOB in kinds and sql_type is Type.TEXT:
         raise SqlError(
@@ -132,15 +155,53 @@ def _concat_function(args: tuple[Expression, ...], location: int) -> Expression:
     return strict("concat", tuple(parts), Type.TEXT, scalar.CONCAT[Type.TEXT])
 
 
-def _cast_form(name: str, sql_type: Type) -> Callable[[tuple[Expression, ...], int], Expression]:
+def _concat_ws(args: tuple[Expression, ...], location: int) -> Expression:
+    if not args:
+        raise SqlError("42883", "concat_ws takes a separator and the values to join", location)
+    parts = tuple(cast(each, Type.TEXT, location) for each in args)
+    return Operation("concat_ws", parts, Type.TEXT, parts[0].nullable, text.concat_ws, strict=False)
+
+
+def _printf(args: tuple[Expression, ...], location: int) -> Expression:
+    if not args:
+        raise SqlError("42883", "printf and format take a format and the values for it", location)
+    parts = (cast(args[0], Type.TEXT, location), *map(to_result, args[1:]))
+    return Operation("printf", parts, Type.TEXT, parts[0].nullable, text.printf, strict=False)
+
+
+def _single_argument(name: str, bind: Callable[[Expression], Expression]) -> Form:
     def form(args: tuple[Expression, ...], location: int) -> Expression:
         if len(args) != 1:
-            raise SqlError(
-                "42883", f"{name} takes exactly one argument", location, "to shift a date, write x + INTERVAL '1 month'"
-            )
-        return cast(args[0], sql_type, location)
+            raise SqlError("42883", f"{name} takes exactly one argument", location)
+        return bind(args[0])
 
     return form
+
+
+def _quote(value: Expression) -> Expression:
+    return Operation("quote", (to_result(value),), Type.TEXT, False, text.quote, strict=False)
+
+
+def _typeof(value: Expression) -> Expression:
+    """Bind SQLite's `typeof`, which gives the type's name in lower case, or `null` for NULL."""
+    if value.type is Type.ANY:
+        return Operation("typeof", (value,), Type.TEXT, False, text.any_type_name, strict=False)
+    names = Constant("null", Type.TEXT), Constant(str(value.type).lower(), Type.TEXT)
+    return Operation("case", (Operation("is_null", (value,), Type.BOOLEAN, False), *names), Type.TEXT, False)
+
+
+def _pair(args: tuple[Expression, ...], location: int) -> Expression:
+    """Bind the input of an aggregate of a value and a number. It is a tuple, but has the type of the value."""
+    number = bind_overload("number", [Signature((Type.REAL,), Type.REAL, float)], args[1:], location)
+    if number is None:
+        raise SqlError("42804", f"this aggregate function expects a number, not {args[1].type}", location)
+    value = cast(args[0], Type.REAL, location) if args[0].type in (Type.ANY, Type.EXACT_REAL) else args[0]
+    return strict("pair", (value, number), value.type, lambda *both: both)
+
+
+def _common_declared(values: Sequence[Expression]) -> str:
+    declared = {each.declared for each in values if each.type is not Type.NULL}
+    return declared.pop() if len(declared) == 1 else ""
 
 
 def _mod(args: tuple[Expression, ...], location: int) -> Expression:
@@ -155,8 +216,9 @@ def _iif(args: tuple[Expression, ...], location: int) -> Expression:
     return _case(args, location)
 
 
-def _like_form(name: str, function: Callable[..., bool]) -> Callable[[tuple[Expression, ...], int], Expression]:
+def _like_form(name: str, function: Callable[..., bool]) -> Form:
     def form(args: tuple[Expression, ...], location: int) -> Expression:
+        args = tuple(cast(each, Type.TEXT, location) if each.type in (Type.ANY, Type.JSON) else each for each in args)
         if any(each.type not in (Type.TEXT, Type.NULL) for each in args):
             raise SqlError(
                 "42804", "the operands of LIKE must be TEXT", location, "use CAST(… AS TEXT) to convert them"
@@ -166,10 +228,10 @@ def _like_form(name: str, function: Callable[..., bool]) -> Callable[[tuple[Expr
     return form
 
 
-def _is_form(name: str) -> Callable[[tuple[Expression, ...], int], Expression]:
+def _is_form(name: str) -> Form:
     def form(args: tuple[Expression, ...], location: int) -> Expression:
         if name != "is_null":
-            require_boolean(args[0], location)
+            args = (require_boolean(args[0], location),)
         return Operation(name, args, Type.BOOLEAN, False)
 
     return form
@@ -184,12 +246,16 @@ def _in(args: tuple[Expression, ...], location: int) -> Expression:
     """Bind IN as a set lookup if all values are non-NULL constants, and otherwise as an OR of comparisons."""
     if len(args) == 1:
         return Constant(False, Type.BOOLEAN)
-    parts = [bind_comparison("=", args[0], each, location) for each in args[1:]]
+    return evaluate_once(args[0], lambda test: _in_list(test, args[1:], location))
+
+
+def _in_list(test: Expression, items: tuple[Expression, ...], location: int) -> Expression:
+    parts = [bind_comparison("=", test, each, location) for each in items]
     pairs = [part.arguments for part in parts if isinstance(part, Operation)]
     if all(isinstance(right, Constant) and right.value is not None and left is pairs[0][0] for left, right in pairs):
         values = frozenset(right.value for _, right in pairs)
         constants = tuple(right for _, right in pairs)
-        return Operation("in", (pairs[0][0], *constants), Type.BOOLEAN, args[0].nullable, values.__contains__)
+        return Operation("in", (pairs[0][0], *constants), Type.BOOLEAN, test.nullable, values.__contains__)
     return Operation("or", tuple(parts), Type.BOOLEAN, any(each.nullable for each in parts))
 
 
@@ -197,24 +263,34 @@ def _case(args: tuple[Expression, ...], location: int) -> Expression:
     conditions = [require_boolean(each, location) for each in args[:-1:2]]
     values, sql_type = unify_types((*args[1::2], args[-1]), location, "CASE")
     parts = [part for pair in zip(conditions, values, strict=False) for part in pair] + [values[-1]]
-    return Operation("case", tuple(parts), sql_type, any(each.nullable for each in values))
+    return Operation(
+        "case", tuple(parts), sql_type, any(each.nullable for each in values), declared=_common_declared(values)
+    )
 
 
 def _coalesce(args: tuple[Expression, ...], location: int) -> Expression:
     if not args:
         raise SqlError("42883", "COALESCE takes at least one argument", location)
     parts, sql_type = unify_types(args, location, "COALESCE")
-    return Operation("coalesce", parts, sql_type, all(each.nullable for each in parts))
+    return Operation(
+        "coalesce", parts, sql_type, all(each.nullable for each in parts), declared=_common_declared(parts)
+    )
 
 
 def _nullif(args: tuple[Expression, ...], location: int) -> Expression:
     if len(args) != 2:
         raise SqlError("42883", "NULLIF takes exactly two arguments", location)
-    condition = bind_comparison("=", args[0], args[1], location)
-    return Operation("case", (condition, Constant(None, Type.NULL), args[0]), args[0].type, True)
+
+    def build(value: Expression) -> Expression:
+        condition = bind_comparison("=", value, args[1], location)
+        return Operation(
+            "case", (condition, Constant(None, Type.NULL), value), value.type, True, declared=value.declared
+        )
+
+    return evaluate_once(args[0], build)
 
 
-def _least_greatest_form(name: str) -> Callable[[tuple[Expression, ...], int], Expression]:
+def _least_greatest_form(name: str) -> Form:
     """Return the binding function for LEAST or GREATEST, which are NULL if any argument is NULL."""
 
     def form(args: tuple[Expression, ...], location: int) -> Expression:
@@ -226,7 +302,7 @@ def _least_greatest_form(name: str) -> Callable[[tuple[Expression, ...], int], E
     return form
 
 
-SPECIAL_FORMS: dict[str, Callable[[tuple[Expression, ...], int], Expression]] = {
+SPECIAL_FORMS: dict[str, Form] = {
     "neg": _negate,
     "||": _concat_operator,
     "like": _like_form("like", like),
@@ -238,8 +314,13 @@ SPECIAL_FORMS: dict[str, Callable[[tuple[Expression, ...], int], Expression]] = 
     "in": _in,
     "case": _case,
     "concat": _concat_function,
-    "date": _cast_form("DATE", Type.DATE),
-    "datetime": _cast_form("DATETIME", Type.TIMESTAMP),
+    "concat_ws": _concat_ws,
+    "printf": _printf,
+    "format": _printf,
+    "quote": _single_argument("quote", _quote),
+    "typeof": _single_argument("typeof", _typeof),
+    "pair": _pair,
+    **JSON_FORMS,
     "mod": _mod,
     "iif": _iif,
     "coalesce": _coalesce,

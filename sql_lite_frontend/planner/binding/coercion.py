@@ -2,19 +2,37 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from operator import itemgetter
 from typing import Any
 
+from argosy.sql.base.declared import make_fit, padded_length
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, common_type
-from argosy.sql.base.values import CASTS, can_cast, parse_bytea
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEMPORAL_TYPES, TEXT_FORM_TYPES, Type, TypeInfo, common_type
+from argosy.sql.base.values import CASTS, can_cast, parse_bytea, to_text
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions import exact
+from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
+
+Form = Callable[[tuple[Expression, ...], int], Expression]  # binds a call, given its arguments and its location
+# The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
+_SQLITE_TIME_SOURCES = ("now", "moment")
+
+
+def bind_parameter(position: int, info: TypeInfo) -> Expression:
+    """Bind a parameter. One with a time zone is a `ZonedParameter`, which is converted to a plain `datetime`."""
+    parameter = nodes.Parameter(position, info.type, info.nullable)
+    if info.type is Type.TIMESTAMPTZ:
+        return strict(f"to_{info.type}", (parameter,), info.type, CASTS[info.type])
+    return parameter
 
 
 def require_boolean(expression: Expression, location: int) -> Expression:
     """Return `expression`, or raise 42804 if it is not BOOLEAN."""
+    if expression.type is Type.ANY:
+        return cast(expression, Type.BOOLEAN, location)
+    expression = adapt_literal(expression, Type.BOOLEAN) or expression
     if expression.type not in (Type.BOOLEAN, Type.NULL):
         raise SqlError(
             "42804", f"condition must be BOOLEAN, not {expression.type}", location, "use a comparison, such as x <> 0"
@@ -44,13 +62,42 @@ def explicit_cast(expression: Expression, node: ast.Cast) -> Expression:
     """Bind a CAST in the statement's text. A calculation that is cast to REAL stays in floating point."""
     if node.bytea and expression.type is Type.TEXT:
         return strict("to_BYTEA", (expression,), Type.BLOB, parse_bytea)
+    if node.type is Type.DATE and expression.type is Type.TEXT:
+        return strict("date", (expression,), Type.DATE, truncate_to_date)
     result = cast(expression, node.type, node.location)
+    if node.declared:
+        return fit_declared(result, node.declared, None)
+    if result.declared:
+        return (
+            strict(f"to_{node.type}", (result,), node.type, lambda value: value)
+            if padded_length(result.declared)
+            else result
+        )
     return replace(result, exact=None) if isinstance(result, Operation) else result
 
 
+def fit_declared(expression: Expression, declared: str, column: str | None) -> Expression:
+    """Fit a value to a declared type, in order to store it in `column` or, if that is None, as a cast does."""
+    if not declared or expression.declared == declared:
+        return expression
+    name = f"{'to' if column is None else 'fit'}_{declared}"
+    return replace(strict(name, (expression,), expression.type, make_fit(declared, column)), declared=declared)
+
+
 def to_client_type(expression: Expression) -> Expression:
-    """Return the expression in the type that the client receives: EXACT_REAL becomes REAL."""
-    return cast(expression, Type.REAL, -1) if expression.type is Type.EXACT_REAL else expression
+    """Return the expression in a type that a column can have: EXACT_REAL becomes REAL, and ANY becomes TEXT."""
+    sql_type = {Type.EXACT_REAL: Type.REAL, Type.ANY: Type.TEXT}.get(expression.type)
+    return expression if sql_type is None else cast(expression, sql_type, -1)
+
+
+def to_result(expression: Expression) -> Expression:
+    """Return the expression as the client receives it: CHAR(n) is padded, and ANY is a plain number or text."""
+    if expression.type is Type.ANY:
+        return strict("any_value", (expression,), Type.ANY, itemgetter(1))
+    if length := padded_length(expression.declared):
+        padded = strict(f"pad_{length}", (expression,), Type.TEXT, lambda text: text.ljust(length))
+        return replace(padded, declared=expression.declared)
+    return to_client_type(expression)
 
 
 def replace_with_fields(expression: Expression, fields: Mapping[Expression, Field]) -> Expression:
@@ -67,17 +114,18 @@ def replace_with_fields(expression: Expression, fields: Mapping[Expression, Fiel
 def assignment_cast(expression: Expression, sql_type: Type, context: str, location: int) -> Expression:
     """Apply the implicit cast for storing a value in a column, or raise 42804.
 
-    Numbers convert to any number type, DATE and TIMESTAMP convert to each other, and a text literal converts to either.
+    Numbers convert to each other, as do dates and timestamps. A literal takes the column's type (`adapt_literal`).
     """
     source_type = expression.type
     if source_type is sql_type:
         return expression
-    fits = (
-        source_type is Type.NULL
-        or (source_type in NUMBER_TYPES and sql_type in NUMBER_TYPES)
-        or (source_type in TEMPORAL_TYPES and sql_type in TEMPORAL_TYPES)
-    )
-    if not fits and not (is_text_literal(expression) and sql_type in TEMPORAL_TYPES):
+    if (adapted := adapt_literal(expression, sql_type)) is not None:
+        return adapted
+    if sql_type is Type.TEXT and is_sqlite_time(expression):
+        return strict("sqlite_text", (expression,), Type.TEXT, to_sqlite_text)
+    if sql_type in JSON_TYPES and source_type in NUMBER_TYPES:  # SQLite dumps a JSON number without quotes.
+        return cast(strict("number_text", (expression,), Type.TEXT, to_text), sql_type, location)
+    if not _is_assignable(expression, sql_type):
         raise SqlError(
             "42804",
             f"{context} expects {sql_type}, but the value is {source_type}",
@@ -87,8 +135,75 @@ def assignment_cast(expression: Expression, sql_type: Type, context: str, locati
     return cast(expression, sql_type, location)
 
 
+def _is_assignable(expression: Expression, sql_type: Type) -> bool:
+    source_type = expression.type
+    if source_type in (Type.NULL, Type.ANY) or common_type(source_type, sql_type) is not None:
+        return True
+    if source_type is Type.TEXT:
+        is_selected_literal = isinstance(expression, Field) and expression.literal
+        is_formatted_time = isinstance(expression, Operation) and expression.name == "strftime"
+        return sql_type in (Type.UUID, *JSON_TYPES) or is_selected_literal or is_formatted_time
+    if sql_type is Type.TIME:
+        return source_type in (Type.TIMESTAMP, Type.TIMESTAMPTZ)
+    return sql_type is Type.TEXT and source_type in (Type.UUID, *JSON_TYPES)
+
+
+def is_sqlite_time(expression: Expression) -> bool:
+    """Return whether the value is a date or a time that SQLite would compute as text."""
+    return expression.type in (*TEMPORAL_TYPES, Type.TIME) and any(
+        isinstance(each, Operation) and each.name in _SQLITE_TIME_SOURCES for each in nodes.walk(expression)
+    )
+
+
+def can_read(text: str, sql_type: Type) -> bool:
+    """Return whether text is a valid value of a type."""
+    try:
+        CASTS[sql_type](text)
+    except SqlError:
+        return False
+    return True
+
+
+def adapt_literal(expression: Expression, sql_type: Type) -> Expression | None:
+    """Return a literal in the type that its context expects, or None if it is no such literal.
+
+    A quoted literal can be read as any type, and 0 and 1 can be read as BOOLEAN. A text parameter can stand only for
+    the types that are written in quotes, so that passing "1" for a number remains an error.
+    """
+    if sql_type in TEXT_FORM_TYPES:
+        return cast(expression, sql_type, -1) if is_text_literal(expression) else None
+    if not isinstance(expression, Constant) or expression.value is None:
+        return None
+    value = expression.value
+    if expression.type is not Type.TEXT:
+        is_flag = sql_type is Type.BOOLEAN and expression.type is Type.INTEGER and value in (0, 1)
+        return Constant(bool(value), sql_type) if is_flag else None
+    if sql_type is Type.BLOB:
+        return Constant(parse_bytea(value) if value.startswith("\\x") else value.encode(), sql_type)
+    if sql_type not in (*NUMBER_TYPES, Type.BOOLEAN):
+        return None
+    try:
+        return Constant(CASTS[Type.NUMERIC if sql_type is Type.EXACT_REAL else sql_type](value), sql_type)
+    except SqlError as error:
+        if error.state == "22P02":  # The caller reports the mismatch of the types.
+            return None
+        raise
+
+
+def adapt_literals(expressions: Sequence[Expression]) -> Sequence[Expression]:
+    """Give the literals among expressions that must have one type the type of the other expressions."""
+    types = dict.fromkeys(each.type for each in expressions if each.type is not Type.NULL and not is_text_literal(each))
+    target = Type.BOOLEAN if Type.BOOLEAN in types else Type.NULL
+    for each in types:
+        target = common_type(target, each) or target
+    texts = (each.value for each in expressions if isinstance(each, Constant) and each.type is Type.TEXT and each.value)
+    if target is Type.DATE and any(not can_read(each, target) and can_read(each, Type.TIMESTAMP) for each in texts):
+        target = Type.TIMESTAMP
+    return [adapt_literal(each, target) or each for each in expressions]
+
+
 def is_text_literal(expression: Expression) -> bool:
-    """Return whether the expression is a text literal or parameter, which may stand for a date or a timestamp."""
+    """Return whether the expression is a text literal or parameter, which may stand for another type."""
     return expression.type is Type.TEXT and nodes.is_literal(expression)
 
 
@@ -99,13 +214,12 @@ def strict(name: str, arguments: tuple[Expression, ...], sql_type: Type, functio
 
 def unify_types(expressions: Sequence[Expression], location: int, context: str) -> tuple[tuple[Expression, ...], Type]:
     """Cast the expressions to their common type, and return them with that type. Raises 42804 if there is none."""
-    sql_type = Type.NULL
+    sql_type, expressions = Type.NULL, adapt_literals(expressions)
     numeric = next((each for each in expressions if each.type is Type.NUMERIC), None)
     if numeric is not None:
         expressions = [coerce_number(each, numeric) for each in expressions]
-    temporal_type = next((each.type for each in expressions if each.type in TEMPORAL_TYPES), None)
     for each in expressions:
-        source_type = temporal_type if temporal_type is not None and is_text_literal(each) else each.type
+        source_type = each.type
         unified = common_type(sql_type, source_type)
         if unified is None:
             raise SqlError(
@@ -128,10 +242,25 @@ def bind_comparison(name: str, left: Expression, right: Expression, location: in
 
 def coerce_operands(name: str, left: Expression, right: Expression, location: int) -> tuple[Expression, Expression]:
     """Coerce both operands to comparable types. Numbers of different types compare exactly, without a cast."""
+    left, right = adapt_literals((left, right))
+    left, right = _meet_operand(left, right), _meet_operand(right, left)
     if left.type in NUMBER_TYPES and right.type in NUMBER_TYPES:
         return coerce_number(left, right), coerce_number(right, left)
     (left, right), sql_type = unify_types((left, right), location, name)
     return _infer_parameter_type(left, sql_type), _infer_parameter_type(right, sql_type)
+
+
+def _meet_operand(operand: Expression, other: Expression) -> Expression:
+    """Convert an operand to the form in which the other one is stored, so that the comparison can use an index."""
+    if operand.type is Type.TEXT and padded_length(other.declared) and nodes.is_literal(operand):
+        if isinstance(operand, Constant):
+            return Constant(operand.value and operand.value.rstrip(" "), Type.TEXT)
+        return strict("rtrim", (operand,), Type.TEXT, lambda text: text.rstrip(" "))
+    if other.type is Type.TEXT and is_sqlite_time(operand):
+        return strict("sqlite_text", (operand,), Type.TEXT, to_sqlite_text)
+    if operand.type is Type.TIMESTAMPTZ and other.type is Type.TIMESTAMP and not nodes.referenced_fields(operand):
+        return cast(operand, Type.TIMESTAMP, -1)
+    return operand
 
 
 def _infer_parameter_type(expression: Expression, sql_type: Type) -> Expression:

@@ -5,13 +5,15 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.functions.aggregate import AGGREGATES, STRING_AGGREGATES, aggregate_type
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
     cast,
 )
+from argosy.sql.planner.binding.coercion import assignment_cast, strict
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope
 
 
@@ -32,9 +34,8 @@ class AggregateBinder:
                 return None  # With several arguments, these mean LEAST and GREATEST.
             raise SqlError("42883", f"wrong number of arguments for aggregate function {node.name}", node.location)
         inner, *rest = node.arguments
-        separator = _aggregate_separator(node, rest)
         if isinstance(inner, ast.Star):
-            if node.name != "count" or node.distinct or inner.table:
+            if node.name != "count" or node.distinct or node.order_by or inner.table:
                 raise SqlError(
                     "42601", f"* is only allowed in count(*), not in this call of {node.name}", inner.location
                 )
@@ -46,6 +47,8 @@ class AggregateBinder:
             and any(map(self._outer_scope.is_outer_ref, nodes.walk(argument)))
         ):
             raise SqlError("0A000", "an aggregate over columns of an outer query is not supported", node.location)
+        if argument.type is Type.ANY and aggregate_type(node.name, Type.ANY) is None:
+            argument = cast(argument, Type.REAL, node.location)
         kind = aggregate_type(node.name, argument.type)
         if kind is None:
             raise SqlError(
@@ -54,18 +57,23 @@ class AggregateBinder:
                 node.location,
                 "cast the argument to a type that the function accepts",
             )
-        if separator is not None:
-            argument = cast(argument, Type.TEXT, node.location)
-        aggregate = plan.Aggregate(node.name, argument, node.distinct, separator)
-        return self.aggregates.setdefault(aggregate, Field(node.name, kind, node.name != "count"))
+        declared = argument.declared if node.name in ("min", "max") else ""
+        separator = None
+        if node.name in STRING_AGGREGATES:
+            argument, separator = self._with_separator(cast(argument, Type.TEXT, node.location), rest, node.location)
+        if node.order_by:
+            keys = (self._row_binder.bind(each.expression) for each in node.order_by)
+            argument = Operation("ordered", (argument, *keys), argument.type, True, with_sort_keys, strict=False)
+        order = tuple((each.descending, each.nulls_first) for each in node.order_by)
+        aggregate = plan.Aggregate(node.name, argument, node.distinct, separator, order)
+        return self.aggregates.setdefault(aggregate, Field(node.name, kind, node.name != "count", declared=declared))
 
-
-def _aggregate_separator(node: ast.Call, rest: list[Any]) -> str | None:
-    """Return the separator of a string aggregate, or None for any other aggregate."""
-    if node.name not in STRING_AGGREGATES:
-        return None
-    if not rest:
-        return ","
-    if not isinstance(rest[0], ast.Constant) or rest[0].type is not Type.TEXT:
-        raise SqlError("0A000", f"the separator of {node.name} must be a string literal", node.location)
-    return str(rest[0].value)
+    def _with_separator(self, value: Expression, rest: list[Any], location: int) -> tuple[Expression, str | None]:
+        """Return the input of a string aggregate and its separator. A separator that varies is part of the input."""
+        if not rest:
+            return value, ","
+        separator = assignment_cast(self._row_binder.bind(rest[0]), Type.TEXT, "the separator", location)
+        if isinstance(separator, Constant):
+            return value, separator.value or ""
+        separator = Operation("coalesce", (separator, Constant("", Type.TEXT)), Type.TEXT, False)
+        return strict("pair", (value, separator), Type.TEXT, lambda *both: both), None

@@ -70,7 +70,8 @@ def merge_columns(joined: Relation, pairs: Sequence[FieldPair], kind: str, locat
         return replace(joined, hidden=hidden)
     values = [bind_call("coalesce", pair, location) for pair in pairs]
     merged = {
-        left: Field(left.name, value.type, value.nullable) for (left, _), value in zip(pairs, values, strict=True)
+        left: Field(left.name, value.type, value.nullable, declared=value.declared)
+        for (left, _), value in zip(pairs, values, strict=True)
     }
     source = joined.root.fields
     root = plan.Project(joined.root, (*source, *values), (*source, *merged.values()))

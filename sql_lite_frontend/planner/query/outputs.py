@@ -15,14 +15,16 @@ from argosy.sql.planner.binder import (
     Scope,
     assignment_cast,
     replace_with_fields,
-    to_client_type,
 )
+from argosy.sql.planner.binding.coercion import to_result
 from argosy.sql.planner.subquery import ClauseBinder, QueryPlan
 
 
 def output_field(expression: Expression, name: str) -> Field:
     """Return a new field that holds the values of `expression`."""
-    return Field(name, expression.type, expression.nullable, literal=nodes.is_literal(expression))
+    return Field(
+        name, expression.type, expression.nullable, literal=nodes.is_literal(expression), declared=expression.declared
+    )
 
 
 def resolve_ordinal(node: Any, count: int) -> int | None:
@@ -134,10 +136,10 @@ def finish_query(
 def with_client_types(query: QueryPlan) -> QueryPlan:
     """Return the outermost query of a statement with its columns in the types that the client receives."""
     root = query.root
-    if all(each.type is not Type.EXACT_REAL for each in root.fields):
+    if all(to_result(each) is each for each in root.fields):
         return query
     source, cells = (root.source, root.expressions) if isinstance(root, plan.Project) else (root, root.fields)
-    cells = tuple(map(to_client_type, cells))
+    cells = tuple(map(to_result, cells))
     fields = tuple(output_field(cell, field.name) for cell, field in zip(cells, root.fields, strict=True))
     return QueryPlan(plan.Project(source, cells, fields), query.columns)
 

@@ -9,6 +9,7 @@ from argosy.sql.expression.compiler import Rows, compile_projection
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Scope, cast
+from argosy.sql.planner.binding.coercion import is_sqlite_time
 from argosy.sql.planner.columns import coerce_to_column, column_default, enforce_not_null
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
@@ -61,7 +62,7 @@ def default_sequence(column: Column) -> str:
 
 def coerce_default(column: Column, value: Expression, location: int) -> Expression:
     """Convert a default to its column's type. Unlike a value in INSERT, any default can become TEXT."""
-    if column.type is Type.TEXT and value.type not in (Type.NULL, Type.BLOB):
+    if column.type is Type.TEXT and value.type not in (Type.NULL, Type.BLOB) and not is_sqlite_time(value):
         value = cast(value, Type.TEXT, location)
     return coerce_to_column(column, value, location)
 

@@ -9,7 +9,6 @@ import html
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
-from datetime import date
 from decimal import Decimal
 from io import StringIO
 from typing import Any
@@ -151,7 +150,7 @@ def format_json_lines(columns: Sequence[str], batches: Iterator[Rows], terminal:
 def _json_value(value: Any) -> Any:
     if isinstance(value, bytes):
         return base64.b64encode(value).decode("ascii")
-    return to_text(value) if isinstance(value, Decimal | date) else value
+    return value if value is None or isinstance(value, int | float | str) else to_text(value)
 
 
 FORMATTERS: dict[str, Formatter] = {

@@ -2,7 +2,7 @@
 
 A statement ends with `;` or `\\g` outside quotes and comments. A line ends with LF, CRLF or CR, and line ends are never
 translated, so a string literal keeps its bytes. The rules for quotes and comments must match those of
-`sql_lite_frontend/parser/parser.py`.
+`sql_lite_frontend/parser/parser.py` and `sql_lite_frontend/base/lexical.py`.
 
 Each character is scanned once, and memory is bounded by the limit on a statement. A longer statement is refused as soon
 as it passes the limit. Its remainder is still scanned, but not kept, so that no text inside its quotes is ever taken
@@ -16,15 +16,18 @@ from io import StringIO
 from typing import TextIO
 
 from argosy.sql.base.errors import SqlError, count_line_breaks
+from argosy.sql.base.lexical import BRACKETED_NAME, DOLLAR_QUOTE, ESCAPE_STRING_START
 from argosy.sql.base.limits import STATEMENT_BYTES_MAX, statement_too_long
 
-TOKEN_PATTERN = re.compile(r"['\"]|--|/\*|;|\\g(?!\w)")
+TOKEN_PATTERN = re.compile(rf"""['"`]|--|/\*|;|\\g(?!\w)|{ESCAPE_STRING_START}|{DOLLAR_QUOTE}|{BRACKETED_NAME}""")
+ESCAPE_STRING = "E'"
+ESCAPE_STRING_TOKEN = re.compile(r"\\.|''?", re.DOTALL)
 COMMAND_PATTERN = re.compile(r"\\\S|\.[a-z]")
 COMMENT_DELIMITER = re.compile(r"/\*|\*/")
 LINE_ENDS = ("\n", "\r")
 BYTE_ORDER_MARK = "\ufeff"
-PIECE_CHARS = STATEMENT_BYTES_MAX + 16  # A longer line is read in pieces, the first of which exceeds the limit.
-LOOKAHEAD_CHARS = 2  # A token is recognized by at most this many characters after its first.
+PIECE_CHARS = STATEMENT_BYTES_MAX + 256  # A longer line is read in pieces, the first of which exceeds the limit.
+LOOKAHEAD_CHARS = 129  # A token is recognized by at most this many characters after its first.
 # The first and last line of a dump. A script that has the first but not the last was cut short.
 DUMP_START = "-- Argosy SQL dump"
 DUMP_END = "-- End of Argosy SQL dump"
@@ -45,8 +48,8 @@ class Statement:
 class StatementSplitter:
     """An incremental splitter that is fed one line at a time, including the line break, or a long line in pieces.
 
-    - `_open_delimiter` is the open quote character, `*` inside a block comment, `-` inside a line comment, and
-      otherwise empty. `_comment_depth` counts nested block comments.
+    - `_open_delimiter` is the open quote, such as `'`, `E'` or `$$`, `*` inside a block comment, `-` inside a line
+      comment, and otherwise empty. `_comment_depth` counts nested block comments.
     - `_has_content` is true if there has been anything but whitespace and comments since the last statement.
     - `_refused` is true while the remainder of an oversized statement is skipped, and `_in_long_command` while that
       of an oversized command is.
@@ -146,7 +149,7 @@ class StatementSplitter:
             elif token == "--":
                 self._open_delimiter = "-"
             else:
-                self._open_delimiter = token
+                self._open_delimiter = "" if token[0] == "[" else ESCAPE_STRING if token[0] in "eE" else token
                 self._mark_content()
         self._unscanned = text[position:]
         return statements + self._keep(text[start:position])
@@ -177,12 +180,18 @@ class StatementSplitter:
         """Return the position after the open quote's end or the next comment delimiter, or else `end`."""
         if self._open_delimiter == "-":
             return end
+        if self._open_delimiter == ESCAPE_STRING:
+            token = ESCAPE_STRING_TOKEN.search(text, position)
+            if token is None or token.start() >= end:
+                return end
+            self._open_delimiter = "" if token[0] == "'" else ESCAPE_STRING
+            return token.end()
         if self._open_delimiter != "*":
             quote = text.find(self._open_delimiter, position)
             if quote < 0:
                 return end
-            self._open_delimiter = ""
-            return quote + 1
+            after, self._open_delimiter = quote + len(self._open_delimiter), ""
+            return after
         match = COMMENT_DELIMITER.search(text, position)
         if match is None:
             return end

@@ -9,6 +9,7 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import STATEMENT_BYTES_MAX
+from argosy.sql.base.values import SQL_TYPES
 from argosy.sql.parser.parser import parse, strip_comments
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.splitter import DUMP_START, Statement, is_complete, read_lines, split_statements
@@ -106,7 +107,7 @@ def _insert_long_row(table: Table, row: Sequence[Any], staging: str) -> Iterator
             continue
         name = f"c{position}"
         outputs.append(name)
-        definitions.append(f"{name} {column.type} DEFAULT {format_literal(value[:0])}")
+        definitions.append(f"{name} {SQL_TYPES[type(value)]} DEFAULT {format_literal(value[:0])}")
         pieces += [(name, each) for each in _literal_pieces(value)]
     yield f"CREATE TABLE {staging} (k BOOLEAN PRIMARY KEY, {', '.join(definitions)})"
     yield f"INSERT INTO {staging} (k) VALUES (TRUE)"

@@ -5,11 +5,13 @@ The `csv` module is not used, because it cannot tell a quoted field from an unqu
 
 import re
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
+from contextlib import suppress
 from typing import Any, TextIO
 
+from argosy.sql.base.declared import make_fit
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
+from argosy.sql.base.temporal import read_timestamp
+from argosy.sql.base.types import TEMPORAL_TYPES, Type
 from argosy.sql.base.values import CASTS, fit_numeric, parse_bytea, to_text
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.psql_copy.syntax import ALL_COLUMNS, CopyOptions, decode_backslashes
@@ -180,13 +182,13 @@ def _parse_value(text: str, column: Column) -> Any:
     if column.type is Type.BOOLEAN and (word := text.strip().lower()) in BOOLEAN_WORDS:
         return BOOLEAN_WORDS[word]
     # Python alone would read digits without hyphens, such as epoch seconds, as a date.
-    if column.type in (Type.DATE, Type.TIMESTAMP) and not re.match(r"\s*[0-9]{4}-", text):
+    if column.type in TEMPORAL_TYPES and not re.match(r"\s*[0-9]{4}-", text):
         raise SqlError("22P02", f"{text[:40]!r} is not a valid {column.type} value", hint="use .import for other forms")
+    value: Any = text
     if column.type is Type.TIMESTAMP:
-        try:
-            timestamp = datetime.fromisoformat(text.strip())
-            return timestamp.astimezone(UTC).replace(tzinfo=None) if timestamp.tzinfo else timestamp
-        except (ValueError, OverflowError):
-            pass  # The cast raises the error.
-    value = CASTS[column.type](text)
+        with suppress(ValueError, OverflowError):  # The cast raises the error.
+            value = read_timestamp(text.strip())
+    value = CASTS[column.type](value)
+    if column.declared:
+        return make_fit(column.declared, column.name)(value)
     return fit_numeric(value, column.digits, column.scale) if column.digits else value

@@ -15,8 +15,10 @@ from decimal import Decimal
 from math import isfinite
 from typing import Any
 
+from argosy.sql.base import json_text
+from argosy.sql.base.declared import make_fit
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
 from argosy.sql.base.values import (
     CASTS,
     INTEGER_MAX,
@@ -32,7 +34,7 @@ from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL, SH
 from argosy.sql.shell.transfer.columns.dates import ISO_DATES, read_timestamp, to_utc
 from argosy.sql.shell.transfer.columns.formats import ColumnFormat
 from argosy.sql.shell.transfer.columns.numbers import REAL_DIGITS, read_number
-from argosy.sql.shell.transfer.columns.profile import TIME_TYPES
+from argosy.sql.shell.transfer.columns.profile import SQL_FORMAT_TYPES, TIME_TYPES
 from argosy.sql.storage.catalog import Column
 
 # Matches Argosy's x'00ff' and PostgreSQL's \x00ff.
@@ -61,6 +63,7 @@ class ColumnConverter:
         if column.type in (Type.TEXT, Type.BLOB):
             self._special_values |= {EMPTY_TEXT: "", QUOTED_NULL: null}
         self._rounding_reported = False
+        self._fit = make_fit(column.declared, column.name) if column.declared else None
 
     def convert(self, raw: Sequence[Any], errors: dict[int, str]) -> Sequence[Any]:
         """Return the SQL values. The reason for each bad value is stored in `errors` under its position."""
@@ -127,6 +130,8 @@ class ColumnConverter:
             converted = list(map(check_real, map(float, non_null)))
         else:
             raise ValueError
+        if self._fit is not None:
+            converted = list(map(self._fit, converted))
         if len(non_null) == len(values):
             return converted
         remaining = iter(converted)
@@ -137,6 +142,8 @@ class ColumnConverter:
         column = self.column
         try:
             value = self._default if raw is MISSING else None if raw is None else self._convert_value(raw)
+            if value is not None and self._fit is not None:
+                value = self._fit(value)
         except SqlError as error:
             raise SqlError(error.state, f"column {column.name}: {error.message}") from None
         if value is None and column.not_null:
@@ -150,7 +157,7 @@ class ColumnConverter:
         if isinstance(value, list | dict):
             return self._parse_text(_json_text(value))
         source_type = SQL_TYPES[type(value)]
-        if sql_type is Type.TEXT:
+        if sql_type in (Type.TEXT, *JSON_TYPES):
             return to_text(value)
         if source_type in NUMBER_TYPES and sql_type in NUMBER_TYPES:
             if source_type is Type.REAL:
@@ -174,8 +181,12 @@ class ColumnConverter:
                 return text
             if sql_type is Type.BLOB:
                 return base64.b64decode(text, validate=True) if self._typed else _parse_blob(text)
+            if self._typed and sql_type in JSON_TYPES and not json_text.is_valid(text):
+                return json_text.quote(text)  # A string holds JSON text, as in an export, or else is a JSON string.
             if not text.strip():
                 return None
+            if sql_type in SQL_FORMAT_TYPES:
+                return CASTS[sql_type](text)
             if sql_type is Type.BOOLEAN:
                 return BOOLEAN_WORDS[text.strip().lower()]
             return self._parse_time(text) if sql_type in TIME_TYPES else self._parse_number(text)
@@ -204,7 +215,7 @@ class ColumnConverter:
         timestamp = read_timestamp(text, self._format.order, self._format.epoch)
         if timestamp is None:
             raise ValueError
-        if self.column.type is Type.TIMESTAMP:
+        if self.column.type is not Type.DATE:
             return to_utc(timestamp)
         if timestamp.time() != time() and (":" in text or not self._format.epoch):
             raise SqlError("22P02", f"{show(text)} is not a valid DATE value, because it has a time of day")

@@ -5,13 +5,15 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any
 
-from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEMPORAL_TYPES, Type
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL
 from argosy.sql.shell.transfer.columns.dates import DateProfile
 from argosy.sql.shell.transfer.columns.numbers import NumberProfile
 
 NULL_MARKERS = ("NA", "N/A", "n/a", "#N/A", "NULL", "null", "\\N", "NaN", "nan", "None", "-")  # For a missing value.
-TIME_TYPES = (Type.DATE, Type.TIMESTAMP)
+TIME_TYPES = TEMPORAL_TYPES
+# The types whose values a file can spell only as SQL does.
+SQL_FORMAT_TYPES = (Type.TIME, Type.INTERVAL, Type.UUID, *JSON_TYPES)
 BOOLEAN = re.compile(r"\s*(?:true|false)\s*", re.IGNORECASE)
 JSON_NUMBERS = {int, float, Decimal}
 
@@ -40,7 +42,7 @@ class ColumnProfile:
 
     def observe(self, values: Sequence[Any], lines: Sequence[int]) -> None:
         """Update the evidence with the column's values in one batch."""
-        if self.text is not None or self.declared in (Type.BOOLEAN, Type.BLOB):
+        if self.text is not None or self.declared in (Type.BOOLEAN, Type.BLOB, *SQL_FORMAT_TYPES):
             self.has_values = True
             return
         if self._typed:

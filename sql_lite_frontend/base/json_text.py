@@ -1,0 +1,83 @@
+"""Reading and writing of JSON text.
+
+A JSON value is the text as it was written. A JSONB value is the canonical text that PostgreSQL prints: no duplicate
+keys, keys ordered by length and then by bytes, and a space after each comma and colon. Both compare as text.
+"""
+
+import json
+from decimal import Decimal, DecimalException
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+
+DEPTH_MAX = 100
+EXPONENT_MAX = 1_000  # A number is written without an exponent, so this bounds its length.
+NULL = "null"
+
+
+def _read_number(text: str) -> Decimal:
+    number = Decimal(text)
+    if abs(number.adjusted()) > EXPONENT_MAX:
+        raise ValueError("a number is out of range")
+    return number
+
+
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not a number")
+
+
+DECODER = json.JSONDecoder(parse_float=_read_number, parse_constant=_refuse_constant)
+quote = json.JSONEncoder(ensure_ascii=False).encode
+
+
+def too_deep() -> SqlError:
+    """Return the error for a value that is nested beyond `DEPTH_MAX`."""
+    return SqlError("22P02", f"JSON value is nested more than {DEPTH_MAX} levels deep")
+
+
+def load(text: str) -> Any:
+    """Parse JSON text, with a `Decimal` for each fraction. Raises 22P02."""
+    try:
+        value = DECODER.decode(text)
+        # Only text with many brackets can be too deep, and only an escape can produce an unpaired surrogate.
+        if "\\ud" in text or "\\uD" in text or text.count("[") + text.count("{") > DEPTH_MAX:
+            dump(value).encode()
+    except RecursionError:
+        raise too_deep() from None
+    except (ValueError, DecimalException) as error:
+        reason = "it has an unpaired surrogate" if isinstance(error, UnicodeError) else str(error)[:100]
+        raise SqlError("22P02", f"{text[:40]!r} is not a valid JSON value", hint=reason) from None
+    return value
+
+
+def dump(value: Any, canonical: bool = False, depth: int = 0) -> str:
+    """Write a loaded value, either as canonical JSONB or without spaces, as SQLite does."""
+    if not isinstance(value, dict | list):
+        return f"{value:f}" if isinstance(value, Decimal) else quote(value)
+    if depth >= DEPTH_MAX:
+        raise too_deep()
+    comma, colon = (", ", ": ") if canonical else (",", ":")
+    if isinstance(value, list):
+        return "[" + comma.join([dump(each, canonical, depth + 1) for each in value]) + "]"
+    keys = sorted(value, key=lambda key: (len(key.encode()), key)) if canonical else value
+    return "{" + comma.join([quote(key) + colon + dump(value[key], canonical, depth + 1) for key in keys]) + "}"
+
+
+def is_valid(text: str) -> bool:
+    """Return whether `load` accepts the text."""
+    try:
+        load(text)
+    except SqlError:
+        return False
+    return True
+
+
+def to_json(text: str) -> str:
+    """Return `text` if it is valid JSON. Raises 22P02."""
+    load(text)
+    return text
+
+
+def to_jsonb(text: str) -> str:
+    """Return the canonical form of JSON text. Raises 22P02."""
+    return dump(load(text), canonical=True)

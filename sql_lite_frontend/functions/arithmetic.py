@@ -1,0 +1,118 @@
+"""Range-checked arithmetic on INTEGER, REAL and NUMERIC. No argument is ever None."""
+
+from collections.abc import Callable
+from decimal import Context, Decimal, DecimalException
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import (
+    CASTS,
+    DECIMAL_CONTEXT,
+    NUMERIC_PLACES_MAX,
+    check_integer,
+    check_real,
+    normalize_numeric,
+    to_any,
+)
+
+# `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
+REMAINDER_CONTEXT = Context(prec=2 * NUMERIC_PLACES_MAX + 1)
+
+
+def add(left: Any, right: Any) -> Any:
+    """Add two INTEGERs. Raises 22003 on overflow."""
+    return check_integer(left + right)
+
+
+def subtract(left: Any, right: Any) -> Any:
+    """Subtract two INTEGERs. Raises 22003 on overflow."""
+    return check_integer(left - right)
+
+
+def multiply(left: Any, right: Any) -> Any:
+    """Multiply two INTEGERs. Raises 22003 on overflow."""
+    return check_integer(left * right)
+
+
+def divide(left: int, right: int) -> int:
+    """Divide two INTEGERs, truncating towards zero."""
+    if right == 0:
+        raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead")
+    quotient = abs(left) // abs(right)
+    return check_integer(quotient if (left < 0) == (right < 0) else -quotient)
+
+
+def remainder(left: int, right: int) -> int:
+    """Return the remainder of two INTEGERs, with the sign of `left`."""
+    return left - right * divide(left, right) if right != -1 else 0
+
+
+def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Any, Any], float]:
+    def calculate(left: Any, right: Any) -> float:
+        try:
+            return check_real(operation(float(left), float(right)))
+        except ZeroDivisionError:
+            raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead") from None
+        except OverflowError:
+            return check_real(float("inf"))
+
+    return calculate
+
+
+def _numeric_operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], Decimal]:
+    def calculate(left: Any, right: Any) -> Decimal:
+        try:
+            return normalize_numeric(operation(left, right))
+        except DecimalException:
+            raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead") from None
+
+    return calculate
+
+
+def _fmod(left: float, right: float) -> float:
+    if right == 0:
+        raise ZeroDivisionError
+    from math import fmod
+
+    return fmod(left, right)
+
+
+def decimal_remainder(left: Decimal | int, right: Decimal | int) -> Decimal:
+    """Return the exact remainder, with the sign of `left`. Raises InvalidOperation if `right` is zero."""
+    return REMAINDER_CONTEXT.remainder(left, right)
+
+
+ARITHMETIC: dict[str, dict[Type, Callable[[Any, Any], Any]]] = {
+    "+": {
+        Type.INTEGER: add,
+        Type.REAL: _real_operator(lambda a, b: a + b),
+        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.add),
+    },
+    "-": {
+        Type.INTEGER: subtract,
+        Type.REAL: _real_operator(lambda a, b: a - b),
+        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.subtract),
+    },
+    "*": {
+        Type.INTEGER: multiply,
+        Type.REAL: _real_operator(lambda a, b: a * b),
+        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.multiply),
+    },
+    "/": {
+        Type.INTEGER: divide,
+        Type.REAL: _real_operator(lambda a, b: a / b),
+        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.divide),
+    },
+    "%": {
+        Type.INTEGER: remainder,
+        Type.REAL: _real_operator(_fmod),
+        Type.NUMERIC: _numeric_operator(decimal_remainder),
+    },
+}
+
+
+def calculate_any(name: str, *operands: tuple[int, Any]) -> tuple[int, Any]:
+    """Apply an operator to two values of type ANY. The result is an integer if both of them are."""
+    left, right = (CASTS[Type.REAL](value) if isinstance(value, str) else value for _, value in operands)
+    return to_any(ARITHMETIC[name][Type.INTEGER if type(left) is type(right) is int else Type.REAL](left, right))

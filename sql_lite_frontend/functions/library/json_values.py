@@ -1,0 +1,261 @@
+"""JSON operators and functions, in the spellings of both PostgreSQL and SQLite.
+
+PostgreSQL's functions return parts of a value as TEXT. SQLite's return a number or a text, depending on the part, which
+is the type ANY (sql_lite_frontend/base/types.py).
+"""
+
+from collections.abc import Callable
+from datetime import datetime
+from decimal import Decimal
+from functools import partial
+from typing import Any
+
+from argosy.sql.base import json_text
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.json_text import dump, load
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import to_any, to_text
+from argosy.sql.functions.library import json_paths
+from argosy.sql.functions.library.json_paths import MISSING, Path, TextStep, follow, sqlite_path, text_array
+from argosy.sql.functions.signature import Overloads, Signature, check_text_length
+
+ANY, BOOL, INT, TEXT, JSON, JSONB = Type.ANY, Type.BOOLEAN, Type.INTEGER, Type.TEXT, Type.JSON, Type.JSONB
+
+_POSTGRES_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", type(None): "null"}
+_SQLITE_TYPES = {dict: "object", list: "array", str: "text", int: "integer", Decimal: "real", type(None): "null"}
+
+
+def _canonical(value: Any) -> str:
+    return check_text_length(dump(value, canonical=True))
+
+
+def _part(kind: Type, text: str, path: Path, as_text: bool = False) -> str | None:
+    """Return a part of a value of type `kind` as JSON or, with `as_text`, with a string unquoted and null as NULL."""
+    value = follow(load(text), path)
+    if value is MISSING or (as_text and value is None):
+        return None
+    if as_text and isinstance(value, str):
+        return value
+    if kind is JSON and isinstance(value, dict | list | Decimal):
+        return json_paths.source_text(text, path)
+    return dump(value, canonical=kind is JSONB)
+
+
+def _sql_value(text: str, path: Path) -> Any:
+    value = follow(load(text), path)
+    if value is MISSING or value is None:
+        return None
+    return to_any(dump(value) if isinstance(value, dict | list) else value)
+
+
+def _extract(text: str, *paths: str) -> Any:
+    if len(paths) == 1:
+        return _sql_value(text, sqlite_path(paths[0]))
+    document = load(text)
+    parts = (follow(document, sqlite_path(each)) for each in paths)
+    return to_any(check_text_length(dump([None if each is MISSING else each for each in parts])))
+
+
+def _sqlite_type(text: str, path: str = "$") -> str | None:
+    value = follow(load(text), sqlite_path(path))
+    return to_text(value) if isinstance(value, bool) else _SQLITE_TYPES.get(type(value))
+
+
+def _array_length(text: str, path: str = "$") -> int | None:
+    value = follow(load(text), sqlite_path(path))
+    return None if value is MISSING else len(value) if isinstance(value, list) else 0
+
+
+def _contains(outer: Any, inner: Any) -> bool:
+    if isinstance(inner, dict):
+        return isinstance(outer, dict) and all(key in outer and _contains(outer[key], inner[key]) for key in inner)
+    if isinstance(inner, list):
+        return isinstance(outer, list) and all(any(_contains(each, part) for each in outer) for part in inner)
+    return bool(outer == inner) and isinstance(outer, bool) is isinstance(inner, bool)
+
+
+def _document_contains(outer_text: str, inner_text: str) -> bool:
+    """Evaluate `@>`. At the top level only, an array also contains its scalar elements."""
+    outer, inner = load(outer_text), load(inner_text)
+    return _contains(outer, [inner] if isinstance(outer, list) and not isinstance(inner, dict | list) else inner)
+
+
+def _has_keys(combine: Callable[[Any], bool], text: str, keys: Path) -> bool:
+    value = load(text)
+    return combine(key in (value if isinstance(value, dict | list) else [value]) for key in keys)
+
+
+def concatenate(*texts: str) -> str:
+    """Evaluate `||` on JSONB, which merges two objects and otherwise joins arrays."""
+    left, right = map(load, texts)
+    if isinstance(left, dict) and isinstance(right, dict):
+        return _canonical(left | right)
+    return _canonical([part for each in (left, right) for part in (each if isinstance(each, list) else [each])])
+
+
+def _remove(document: Any, path: Path) -> Any:
+    parent = follow(document, path[:-1])
+    if path and json_paths.has_slot(parent, key := json_paths.slot(parent, path[-1])):
+        del parent[key]
+    return document
+
+
+def _remove_member(text: str, step: str | int) -> str:
+    document = load(text)
+    if isinstance(document, list) and isinstance(step, str):
+        return _canonical([each for each in document if each != step])
+    return _canonical(_remove(document, (step,)))
+
+
+def _sqlite_remove(text: str, *paths: str) -> str | None:
+    document = load(text)
+    for each in paths:
+        _remove(document, sqlite_path(each))
+    return None if "$" in paths else dump(document)
+
+
+def _sqlite_put(target: Any, path: Path, value: Any, insert: bool, replace: bool) -> Any:
+    """Return `target`, which may be MISSING, with `value` at `path`. Missing parents are created."""
+    if not path:
+        return value if (insert if target is MISSING else replace) else target
+    container = ({} if isinstance(path[0], str) else []) if target is MISSING else target
+    key = json_paths.slot(container, path[0])
+    exists = json_paths.has_slot(container, key)
+    if key is MISSING or (not exists and isinstance(container, list) and key != len(container)):
+        return target
+    child = _sqlite_put(container[key] if exists else MISSING, path[1:], value, insert, replace)
+    if child is MISSING:
+        return target
+    if isinstance(container, list) and not exists:
+        return [*container, child]
+    container[key] = child
+    return container
+
+
+def sqlite_set(insert: bool, replace: bool, text: str, *pairs: str) -> str:
+    """Evaluate `json_set`, `json_insert` or `json_replace`. `pairs` alternates paths and JSON texts."""
+    document = load(text)
+    for path, value in zip(pairs[::2], pairs[1::2], strict=True):
+        document = _sqlite_put(document, sqlite_path(path), load(value), insert, replace)
+    return check_text_length(dump(document))
+
+
+def _jsonb_set(text: str, keys: str, value: str, create: bool = True) -> str:
+    document, path = load(text), text_array(keys)
+    parent = follow(document, path[:-1])
+    key = json_paths.slot(parent, path[-1]) if path else MISSING
+    if json_paths.has_slot(parent, key) or (create and key is not MISSING and isinstance(parent, dict)):
+        parent[key] = load(value)
+    elif create and key is not MISSING:
+        parent.insert(0 if key < 0 else len(parent), load(value))
+    return _canonical(document)
+
+
+def _patch(target: Any, patch: Any) -> Any:
+    """Apply a merge patch (RFC 7396)."""
+    if not isinstance(patch, dict):
+        return patch
+    merged = dict(target) if isinstance(target, dict) else {}
+    merged |= {key: _patch(merged.get(key), value) for key, value in patch.items()}
+    return {key: value for key, value in merged.items() if patch.get(key, MISSING) is not None}
+
+
+def _strip_nulls(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _strip_nulls(each) for key, each in value.items() if each is not None}
+    return list(map(_strip_nulls, value)) if isinstance(value, list) else value
+
+
+def from_sql(value: Any) -> str:
+    """Return the JSON text of a SQL value that is not itself JSON. None becomes null."""
+    if value is None:
+        return json_text.NULL
+    if isinstance(value, int | float | Decimal):
+        return to_text(value)
+    if isinstance(value, bytes):
+        return json_text.quote("\\x" + value.hex())
+    if isinstance(value, datetime):
+        return json_text.quote(value.isoformat())
+    return check_text_length(json_text.quote(to_text(value)))
+
+
+def member(key: str | None, value: str) -> str:
+    """Return a member of an object, given its key and the JSON text of its value. Raises 22023 for a NULL key."""
+    if key is None:
+        raise SqlError("22023", "the key of a JSON object cannot be NULL")
+    return f"{json_text.quote(key)} : {value}"
+
+
+def _compact(text: str) -> str:
+    return dump(load(text))
+
+
+# How the text that PostgreSQL's JSON functions build is rewritten for its JSONB functions and for SQLite's functions.
+STYLES: dict[str, tuple[Type, Callable[[str], str]]] = {
+    "json": (JSON, json_text.to_json),
+    "jsonb": (JSONB, json_text.to_jsonb),
+    "sqlite": (JSON, _compact),
+}
+
+
+def assemble(style: str, brackets: str, *parts: str) -> str:
+    """Join elements or members into an array or an object."""
+    return STYLES[style][1](check_text_length(brackets[0] + ", ".join(parts) + brackets[1]))
+
+
+def _extractors(
+    to_path: Callable[..., Path], as_text: bool, steps: tuple[Type, ...], variadic: bool = False
+) -> list[Signature]:
+    def extract(kind: Type, text: str, *arguments: Any) -> str | None:
+        return _part(kind, text, to_path(*arguments), as_text)
+
+    results = {JSON: JSON, JSONB: JSONB, TEXT: JSON}
+    return [
+        Signature((kind, step), TEXT if as_text else result, partial(extract, kind), nullable=True, variadic=variadic)
+        for kind, result in results.items()
+        for step in steps
+    ]
+
+
+def _text_steps(*keys: str) -> Path:
+    return [TextStep(each) for each in keys]
+
+
+SUBTRACT = [Signature((JSONB, step), JSONB, _remove_member) for step in (TEXT, INT)]
+# `->>` as SQLite evaluates it.
+SQLITE_ARROW = [
+    Signature((JSON, step), ANY, lambda text, step: _sql_value(text, json_paths.arrow_path(step)), nullable=True)
+    for step in (TEXT, INT)
+]
+FUNCTIONS: Overloads = {
+    "->": _extractors(json_paths.arrow_path, False, (TEXT, INT)),
+    "->>": _extractors(json_paths.arrow_path, True, (TEXT, INT)),
+    "#>": _extractors(text_array, False, (TEXT,)),
+    "#>>": _extractors(text_array, True, (TEXT,)),
+    "#-": [Signature((JSONB, TEXT), JSONB, lambda text, keys: _canonical(_remove(load(text), text_array(keys))))],
+    "@>": [Signature((JSONB, JSONB), BOOL, _document_contains)],
+    "<@": [Signature((JSONB, JSONB), BOOL, lambda inner, outer: _document_contains(outer, inner))],
+    "jsonb_exists": [Signature((JSONB, TEXT), BOOL, lambda text, key: _has_keys(any, text, (key,)))],
+    "jsonb_exists_any": [Signature((JSONB, TEXT), BOOL, lambda text, keys: _has_keys(any, text, text_array(keys)))],
+    "jsonb_exists_all": [Signature((JSONB, TEXT), BOOL, lambda text, keys: _has_keys(all, text, text_array(keys)))],
+    "jsonb_set": [Signature((JSONB, TEXT, JSONB, *create), JSONB, _jsonb_set) for create in ((), (BOOL,))],
+    "json": [Signature((JSON,), JSON, _compact)],
+    "jsonb": [Signature((JSON,), JSONB, json_text.to_jsonb)],
+    "json_valid": [Signature((each,), BOOL, json_text.is_valid) for each in (TEXT, JSON)],
+    "json_extract": [Signature((JSON, TEXT), ANY, _extract, nullable=True, variadic=True)],
+    "json_type": [Signature((JSON, *path), TEXT, _sqlite_type, nullable=True) for path in ((), (TEXT,))],
+    "json_remove": [Signature((JSON, TEXT), JSON, _sqlite_remove, nullable=True, variadic=True)],
+    "json_patch": [Signature((JSON, JSON), JSON, lambda a, b: check_text_length(dump(_patch(load(a), load(b)))))],
+    "json_strip_nulls": [Signature((JSON,), JSON, lambda text: dump(_strip_nulls(load(text))))],
+    "jsonb_strip_nulls": [Signature((JSONB,), JSONB, lambda text: _canonical(_strip_nulls(load(text))))],
+}
+FUNCTIONS |= {
+    prefix + name: signatures
+    for prefix in ("json", "jsonb")
+    for name, signatures in {
+        "_extract_path": _extractors(_text_steps, False, (TEXT,), variadic=True),
+        "_extract_path_text": _extractors(_text_steps, True, (TEXT,), variadic=True),
+        "_typeof": [Signature((JSON,), TEXT, lambda text: _POSTGRES_TYPES.get(type(load(text)), "number"))],
+        "_array_length": [Signature((JSON, *path), INT, _array_length, nullable=True) for path in ((), (TEXT,))],
+    }.items()
+}

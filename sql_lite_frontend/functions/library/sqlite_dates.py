@@ -1,0 +1,77 @@
+"""The time values and modifiers of SQLite's `date`, `time`, `datetime`, `julianday`, `unixepoch` and `strftime`."""
+
+import re
+from datetime import date, datetime, timedelta
+
+from argosy.sql.base import temporal
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.interval import DAY_MICROS, parse_interval
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import CASTS, micros_to_timestamp, timestamp_to_micros
+from argosy.sql.functions import date_time
+from argosy.sql.functions.library.times import in_range
+
+EPOCH_JULIAN_DAY = 2440587.5
+JULIAN_DAY_MAX = 5373484.5
+# The time zone of a session is UTC, so `utc` and `localtime` change nothing.
+NEUTRAL_MODIFIERS = ("utc", "localtime", "subsec", "subsecond", "unixepoch", "julianday", "auto")
+SUBSECOND_MODIFIERS = ("subsec", "subsecond")
+
+_AMOUNT = re.compile(r"([+-]?[0-9]{1,15}(?:\.[0-9]*)?) +(second|minute|hour|day|month|year)s?")
+_CLOCK = re.compile(r"[+-]?[0-9]{2}:[0-9]{2}(?::[0-9]{2}(?:\.[0-9]+)?)?")
+_START = re.compile(r"start of (day|month|year)")
+_WEEKDAY = re.compile(r"weekday ([0-6])")
+
+
+@in_range
+def moment(value: date | float | str, *modifiers: str) -> datetime:
+    """Return the TIMESTAMP that a time value and its modifiers describe. Raises 22P02, 22023 or 22003."""
+    words = [each.strip().lower() for each in modifiers]
+    if isinstance(value, str):
+        is_number = words[:1] in (["unixepoch"], ["julianday"], ["auto"]) and ":" not in value and "-" not in value[1:]
+        value = CASTS[Type.REAL](value) if is_number else _read(value)
+    if isinstance(value, date):
+        result = temporal.to_timestamp(value)
+    else:
+        number = float(value)
+        is_epoch = words[:1] == ["unixepoch"] or (words[:1] == ["auto"] and not 0 <= number < JULIAN_DAY_MAX)
+        result = micros_to_timestamp(
+            1000 * round(1000 * (number if is_epoch else (number - EPOCH_JULIAN_DAY) * 86_400))
+        )
+    for word in words:
+        result = _modify(result, word)
+    return result
+
+
+def _read(text: str) -> datetime:
+    """Read a timestamp in any time zone, or a time of day, which SQLite places on 2000-01-01."""
+    if _CLOCK.fullmatch(text):
+        return datetime.combine(date(2000, 1, 1), CASTS[Type.TIME](text))
+    value: datetime = CASTS[Type.TIMESTAMPTZ](text)
+    return value
+
+
+def _modify(value: datetime, modifier: str) -> datetime:
+    if amount := _AMOUNT.fullmatch(modifier):
+        count, unit = float(amount[1]), amount[2]
+        if unit not in ("month", "year"):
+            return value + timedelta(**{unit + "s": count})
+        # Unlike with INTERVAL, a day that the target month lacks overflows into the next month.
+        year, month = divmod(value.year * 12 + value.month - 1 + int(count) * (12 if unit == "year" else 1), 12)
+        extra_days = (count - int(count)) * (365 if unit == "year" else 30)
+        return value.replace(year=year, month=month + 1, day=1) + timedelta(days=value.day - 1 + extra_days)
+    if _CLOCK.fullmatch(modifier):
+        return value + parse_interval(modifier)
+    if start := _START.fullmatch(modifier):
+        return date_time.date_trunc(start[1], value)
+    if weekday := _WEEKDAY.fullmatch(modifier):
+        return value + timedelta(days=(int(weekday[1]) - value.isoweekday()) % 7)
+    if modifier in NEUTRAL_MODIFIERS:
+        return value
+    hint = "use, for example, '-7 days', '+01:30', 'start of month', 'weekday 1' or 'unixepoch'"
+    raise SqlError("22023", f"unknown date modifier {modifier[:40]!r}", hint=hint)
+
+
+def julianday(value: datetime) -> float:
+    """Return the days since noon on 24 November 4714 BC."""
+    return (timestamp_to_micros(value) + int(EPOCH_JULIAN_DAY * 86_400) * 10**6) / DAY_MICROS

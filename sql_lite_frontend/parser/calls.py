@@ -1,0 +1,164 @@
+"""Conversion of function calls, casts, collations and comparisons with arrays from sqlglot to the AST.
+
+An aggregate takes one value per row and skips NULL. Calls that have two inputs or keep NULL are rewritten to match.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.declared import ColumnType, resolve_type
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.functions.aggregate import AGGREGATES, JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES
+from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS
+from argosy.sql.parser import ast
+from argosy.sql.parser.conversion import check_args, exp, location_of, unsupported
+
+# Internal operator names of `ast.Call`, which users must not be able to call as functions.
+OPERATOR_NAMES = (
+    "neg", "is_null", "is_true", "is_false", "distinct_from", "like", "ilike", "glob_match", "similar_to", "pair",
+    "json_element", "json_member",
+)  # fmt: skip
+# Collations that order text by code point, as Argosy always does.
+BINARY_COLLATIONS = ("binary", "c", "posix", "default", "ucs_basic", "c.utf8", "c.utf-8")
+INTERVAL_ARGUMENTS = ("years", "months", "weeks", "days", "hours", "mins", "secs")
+_COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
+
+Convert = Callable[[Any], Any]
+
+
+def parse_column_type(parsed: Any, location: int) -> ColumnType:
+    """Convert a type name. Raises 0A000 or 42601."""
+    name, sizes = parsed.meta["name"], parsed.meta["sizes"]
+    if not all(each.isascii() and each.isdigit() and len(each) < 12 for each in sizes):
+        raise SqlError(
+            "42601", f"the size of {name[:40]} must be an integer, as in VARCHAR(50) or NUMERIC(10, 2)", location
+        )
+    return resolve_type(name, list(map(int, sizes)), location)
+
+
+def convert_cast(convert: Convert, parsed: Any) -> ast.Cast | ast.Call:
+    """Convert `CAST(x AS type)`, `x::type` or `type 'literal'`."""
+    check_args(parsed, "CAST", "this", "to")
+    location, type_name = location_of(parsed), parsed.args["to"]
+    kind, digits, scale, declared = parse_column_type(type_name, location)
+    cast = ast.Cast(convert(parsed.this), kind, location, type_name.meta["name"] == "BYTEA", declared)
+    sizes = (ast.Constant(each, Type.INTEGER, location) for each in (digits, scale))
+    return ast.Call("fit", (cast, *sizes), location) if digits else cast
+
+
+def convert_call(convert: Convert, parsed: Any) -> ast.Call:
+    """Convert a function call, with any DISTINCT and ORDER BY among its arguments."""
+    check_args(parsed, "a function call", "this", "expressions")
+    name, arguments, location = str(parsed.name).lower(), list(parsed.expressions), location_of(parsed)
+    if (name in OPERATOR_NAMES or not name[:1].isalpha()) and "operator" not in parsed.meta:
+        raise SqlError("42883", f"function {name[:60]} does not exist", location)
+    if name == "position" and len(arguments) == 1 and isinstance(arguments[0], exp.In):
+        check_args(arguments[0], "POSITION", "this", "field")
+        part, text = convert(arguments[0].this), convert(arguments[0].args.get("field"))
+        return ast.Call("instr", (text, part), location)
+    if name == "make_interval":
+        return ast.Call(name, _named_arguments(convert, arguments, location), location)
+    order = arguments[-1] if arguments and isinstance(arguments[-1], exp.Order) else None
+    if order is not None:
+        if name not in AGGREGATES or order.this is None:
+            raise SqlError("42601", "ORDER BY is only allowed after the arguments of an aggregate function", location)
+        arguments[-1] = order.this
+    distinct = len(arguments) == 1 and isinstance(arguments[0], exp.Distinct)
+    if distinct:
+        check_args(arguments[0], "DISTINCT", "expressions")
+        arguments = list(arguments[0].expressions)
+    if name in ORDERED_SET_AGGREGATES and not isinstance(parsed.parent, exp.WithinGroup):
+        raise SqlError("42601", f"{name} requires WITHIN GROUP (ORDER BY …)", location)
+    values = tuple(map(convert, arguments))[:: -1 if parsed.meta.get("reversed") else 1]
+    return ast.Call(name, _single_input(name, values, location), location, distinct, _order_by(convert, order))
+
+
+def _single_input(name: str, arguments: tuple[Any, ...], location: int) -> tuple[Any, ...]:
+    if name in JSON_ARRAY_AGGREGATES:
+        combiner, count = "json_element", 1
+    elif name in JSON_OBJECT_AGGREGATES or name in REGRESSIONS:
+        combiner, count = "pair" if name in REGRESSIONS else "json_member", 2
+    else:
+        return arguments
+    if len(arguments) != count:
+        raise SqlError("42883", f"wrong number of arguments for aggregate function {name}", location)
+    return (ast.Call(combiner, arguments, location),)
+
+
+def _order_by(convert: Convert, parsed: Any) -> tuple[ast.OrderByItem, ...]:
+    if parsed is None:
+        return ()
+    check_args(parsed, "ORDER BY", "this", "expressions")
+    for each in parsed.expressions:
+        check_args(each, "ORDER BY", "this", "desc", "nulls_first")
+    return tuple(
+        ast.OrderByItem(convert(each.this), bool(each.args.get("desc")), bool(each.args["nulls_first"]))
+        for each in parsed.expressions
+    )
+
+
+def _named_arguments(convert: Convert, arguments: list[Any], location: int) -> tuple[Any, ...]:
+    """Return the arguments of `make_interval`, which may be named as in `days => 3`, in positional order."""
+    values: dict[str, Any] = {}
+    for default_name, each in zip((*INTERVAL_ARGUMENTS, ""), arguments, strict=False):
+        name, value = (each.this.name.lower(), each.expression) if isinstance(each, exp.Kwarg) else (default_name, each)
+        if name not in INTERVAL_ARGUMENTS or name in values:
+            raise SqlError("42883", f"make_interval takes {', '.join(INTERVAL_ARGUMENTS)}, each once", location)
+        values[name] = convert(value)
+    return tuple(values.get(each, ast.Constant(0, Type.INTEGER, location)) for each in INTERVAL_ARGUMENTS)
+
+
+def convert_within_group(convert: Convert, parsed: Any) -> ast.Call:
+    """Convert `percentile_cont(fraction) WITHIN GROUP (ORDER BY x)` to an ordered aggregate of (x, fraction)."""
+    call, order = convert(parsed.this), _order_by(convert, parsed.expression)
+    if not isinstance(call, ast.Call) or call.name not in ORDERED_SET_AGGREGATES:
+        raise unsupported(parsed, "WITHIN GROUP after this function")
+    if len(order) != 1 or len(call.arguments) != (call.name != "mode") or call.distinct:
+        raise SqlError("42883", f"wrong number of arguments for aggregate function {call.name}", call.location)
+    value = order[0].expression
+    argument = ast.Call("pair", (value, *call.arguments), call.location) if call.arguments else value
+    return replace(call, arguments=(argument,), order_by=order)
+
+
+def check_collation(name: str, location: int) -> None:
+    """Raise 0A000 unless a collation orders text by code point."""
+    if name.lower() not in BINARY_COLLATIONS:
+        hint = "text compares by code point; to ignore case, use LOWER(x), also in an index, or ILIKE"
+        raise SqlError("0A000", f"COLLATE {name[:40]} is not supported here", location, hint)
+
+
+def is_nocase(parsed: Any) -> bool:
+    """Return whether the node is `x COLLATE NOCASE`."""
+    return isinstance(parsed, exp.Collate) and parsed.expression.name.lower() == "nocase"
+
+
+def convert_collate(convert: Convert, parsed: Any) -> Any:
+    """Convert `x COLLATE name`. NOCASE folds a sort key or an operand of a comparison, and is refused elsewhere."""
+    if is_nocase(parsed) and isinstance(parsed.parent, (exp.Ordered, *_COMPARISONS)):
+        return ast.Call("nocase", (convert(parsed.this),), location_of(parsed))
+    check_collation(parsed.expression.name, location_of(parsed))
+    return convert(parsed.this)
+
+
+def convert_time_zone(convert: Convert, parsed: Any) -> ast.Call:
+    """Convert `x AT TIME ZONE zone`."""
+    value, zone = convert(parsed.this), convert(parsed.args["zone"])
+    return ast.Call("timezone", (zone, value), location_of(parsed))
+
+
+def array_elements(parsed: Any) -> list[Any] | None:
+    """Return the elements of `= ANY (ARRAY[…])` or `<> ALL (ARRAY[…])`, as pg_dump writes IN, or else None."""
+    right = parsed.expression
+    if isinstance(parsed, exp.EQ) and isinstance(right, exp.Any):
+        array = right.this
+    elif isinstance(parsed, exp.NEQ) and isinstance(right, exp.Anonymous) and right.name.upper() == "ALL":
+        array = right.expressions[0] if len(right.expressions) == 1 else None
+    else:
+        return None
+    while isinstance(array, exp.Paren) or (
+        isinstance(array, exp.Cast) and array.to.meta["name"] in ("TEXT[]", "BPCHAR[]")
+    ):
+        array = array.this
+    return list(array.expressions) if isinstance(array, exp.Array) else None

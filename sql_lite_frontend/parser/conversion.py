@@ -1,0 +1,80 @@
+"""Helpers for the conversion of sqlglot's nodes: positions, unsupported arguments, and names."""
+
+from typing import Any
+
+from argosy.sql.base.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
+from argosy.sql.base.limits import NAME_BYTES_MAX
+from argosy.sql.parser import ast
+
+try:
+    from sqlglot import exp as exp  # also imported from here by the other parser modules
+except ImportError as error:
+    raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
+
+IGNORED_ARGS = ("typed", "safe", "big_int")  # sqlglot's internal annotations
+SCHEMA_NAMES = ("public", "main")  # the names of the only schema in PostgreSQL and in SQLite
+
+
+def location_of(parsed: Any) -> int:
+    """Return the offset of the first token in a sqlglot node, or -1 if unknown."""
+    starts = [each.meta["start"] for each in parsed.walk() if "start" in each.meta]
+    return min(starts, default=-1)
+
+
+def unsupported(parsed: Any, feature: str) -> SqlError:
+    """Return the 0A000 error for an unsupported feature, with a hint if there is an alternative."""
+    return SqlError(
+        "0A000",
+        f"{FEATURE_NAMES.get(feature, feature)} is not supported",
+        location_of(parsed),
+        UNSUPPORTED_HINTS.get(feature, ""),
+    )
+
+
+def node_name(parsed: Any) -> str:
+    """Return the upper-case class name of a sqlglot node."""
+    return type(parsed).__name__.upper()
+
+
+def check_args(parsed: Any, context: str, *allowed: str) -> None:
+    """Raise 0A000 if the node has an argument that is not in `allowed`, so that no syntax is silently ignored."""
+    for name, value in parsed.args.items():
+        if value and name not in allowed and name not in IGNORED_ARGS:
+            culprit = value if isinstance(value, exp.Expression) and location_of(value) >= 0 else parsed
+            word = value if isinstance(value, str) else name.strip("_").replace("_", " ")
+            raise unsupported(culprit, f"{word.upper()} in {context}")
+
+
+def parse_identifier(parsed: Any) -> str:
+    """Return an identifier, folded to lower case unless it is quoted."""
+    if parsed is None:
+        raise SqlError("42601", "expected a name")
+    if not isinstance(parsed, exp.Identifier):
+        raise unsupported(parsed, f"{type(parsed).__name__} instead of a name")
+    name = str(parsed.this) if parsed.args.get("quoted") else str(parsed.this).lower()
+    if not name or len(name.encode("utf-8")) > NAME_BYTES_MAX:
+        raise SqlError("54000", f"a name must be 1 to {NAME_BYTES_MAX} bytes long", location_of(parsed))
+    return name
+
+
+def check_schema(parsed: Any) -> None:
+    """Raise 0A000 unless the qualifier of a name is absent or names the only schema."""
+    if parsed is not None and (name := parse_identifier(parsed)) not in SCHEMA_NAMES:
+        raise SqlError(
+            "0A000", f"schema {name} is not supported", location_of(parsed), UNSUPPORTED_HINTS["DB in a table"]
+        )
+
+
+def parse_table_name(parsed: Any) -> ast.TableName:
+    """Convert a table reference with an optional alias."""
+    if not isinstance(parsed, exp.Table):
+        raise unsupported(parsed, f"{node_name(parsed)} instead of a table's name")
+    check_args(parsed, "a table", "this", "alias", "db")
+    check_schema(parsed.args.get("db"))
+    if not isinstance(parsed.this, exp.Identifier):
+        raise unsupported(parsed, f"{node_name(parsed.this)} instead of a table's name")
+    name = parse_identifier(parsed.this)
+    alias = parsed.args.get("alias")
+    if alias is not None:
+        check_args(alias, "an alias", "this")
+    return ast.TableName(name, name if alias is None else parse_identifier(alias.this), location_of(parsed))

@@ -1,0 +1,6 @@
+"""Extensions of sqlglot's tokenizer and parser for expressions.
+
+quoting.py      names in brackets and backticks, prefixed and dollar-quoted strings, and `pg_catalog.`
+type_names.py   type names of several words
+grammar.py      operators, interval literals and functions with keywords among their arguments
+"""

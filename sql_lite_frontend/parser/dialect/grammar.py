@@ -1,0 +1,125 @@
+"""The grammar of operators, interval literals and functions with keywords among their arguments.
+
+Such syntax is parsed to a call of the function that evaluates it, which keeps the conversion to the AST uniform.
+"""
+
+from collections.abc import Callable
+from typing import Any, ClassVar
+
+from sqlglot import exp, parser
+from sqlglot.tokens import TokenType
+
+from argosy.sql.base.interval import UNITS
+from argosy.sql.parser.dialect.type_names import read_type
+
+OPERATOR_TOKENS = {"@>": TokenType.AT_GT, "<@": TokenType.LT_AT, "#-": TokenType.HASH_DASH}
+# Operators that bind more tightly than `*`. The JSON operators do so, so that `doc ->> 'n' + 1` needs no parentheses.
+_TIGHT_OPERATORS = {
+    TokenType.ARROW: "->",
+    TokenType.DARROW: "->>",
+    TokenType.HASH_ARROW: "#>",
+    TokenType.DHASH_ARROW: "#>>",
+    TokenType.CARET: "power",
+    TokenType.COLLATE: "collate",
+}
+_UNIT_WORDS = {(name + plural).upper(): name for name in UNITS for plural in ("", "s")}
+_TRIM_FUNCTIONS = {"BOTH": "trim", "LEADING": "ltrim", "TRAILING": "rtrim"}
+_STARTS_COUNT = {
+    *(TokenType.NUMBER, TokenType.PLACEHOLDER, TokenType.COLON, TokenType.L_PAREN, TokenType.DASH, TokenType.PLUS),
+    *(TokenType.VAR, TokenType.IDENTIFIER, TokenType.CASE, *parser.Parser.TYPE_TOKENS),
+}
+
+
+def _call(sql_parser: Any, name: str, *arguments: Any) -> Any:
+    """Return a call that stands for an operator, and may therefore have an internal name."""
+    if any(each is None for each in arguments):
+        sql_parser.raise_error("incomplete clause or expression")
+    call = exp.Anonymous(this=name, expressions=list(arguments))
+    call.meta["operator"] = True
+    return call
+
+
+def _infix(name: str, *extra: str) -> Callable[[Any, Any], Any]:
+    return lambda sql_parser, left: _call(
+        sql_parser, name, left, sql_parser._parse_bitwise(), *map(exp.Literal.string, extra)
+    )
+
+
+def _parse_trim(sql_parser: Any) -> Any:
+    """Parse `TRIM([BOTH | LEADING | TRAILING] [characters] FROM text)` or `TRIM(text [, characters])`."""
+    token = sql_parser._tokens[sql_parser._index - 2]
+    is_column = sql_parser._next.token_type in (TokenType.R_PAREN, TokenType.COMMA)
+    side = sql_parser._prev.text.upper() if not is_column and sql_parser._match_texts(_TRIM_FUNCTIONS) else "BOTH"
+    arguments = [] if sql_parser._curr.token_type is TokenType.FROM else sql_parser._parse_function_args()
+    if text_is_last := sql_parser._match(TokenType.FROM):
+        arguments.append(sql_parser._parse_bitwise())
+    if sql_parser._curr.token_type is not TokenType.R_PAREN:
+        sql_parser.raise_error("Expecting )")
+    call = _call(sql_parser, _TRIM_FUNCTIONS[side], *arguments).update_positions(token)
+    call.meta["reversed"] = text_is_last  # The arguments stay in text order until their parameters are numbered.
+    return call
+
+
+class ExpressionGrammar(parser.Parser):
+    """The base class of Argosy's parser."""
+
+    KEYWORD_FUNCTIONS: ClassVar[dict[str, Any]] = {"TRIM": _parse_trim}
+    TYPE_LITERAL_PARSERS: ClassVar[Any] = {}
+    LAMBDAS: ClassVar[Any] = {TokenType.FARROW: parser.Parser.LAMBDAS[TokenType.FARROW]}  # `name => value` only
+    COLUMN_OPERATORS: ClassVar[Any] = {
+        each: parser.Parser.COLUMN_OPERATORS[each] for each in (TokenType.DOT, TokenType.DCOLON)
+    }
+    BITWISE: ClassVar[Any] = {
+        TokenType.AMP: exp.BitwiseAnd,
+        TokenType.PIPE: exp.BitwiseOr,
+        TokenType.HASH: exp.BitwiseXor,
+    }
+    RANGE_PARSERS: ClassVar[Any] = {
+        **parser.Parser.RANGE_PARSERS,
+        TokenType.GLOB: _infix("glob_match"),
+        TokenType.TILDE: _infix("regexp_like"),
+        TokenType.RLIKE: _infix("regexp_like"),
+        TokenType.IRLIKE: _infix("regexp_like", "i"),
+        TokenType.SIMILAR_TO: _infix("similar_to"),
+        TokenType.AT_GT: _infix("@>"),
+        TokenType.LT_AT: _infix("<@"),
+        TokenType.HASH_DASH: _infix("#-"),
+        TokenType.PLACEHOLDER: _infix("jsonb_exists"),
+    }
+
+    def _parse_factor_operand(self: Any) -> Any:
+        this = self._parse_unary()
+        while (name := _TIGHT_OPERATORS.get(self._curr.token_type)) is not None and this is not None:
+            self._advance()
+            if name != "collate":
+                this = _call(self, name, this, self._parse_unary())
+            else:
+                this = self.expression(exp.Collate(this=this, expression=self._parse_id_var()))
+        return this
+
+    def _parse_types(self: Any, check_func: bool = False, *_: Any, **__: Any) -> Any:
+        return read_type(self, in_expression=check_func)
+
+    def _parse_interval(self: Any, *_: Any, **__: Any) -> Any:
+        """Parse an interval. Unless a string, or a count and a unit, follow it, `interval` is a column name."""
+        start, keyword, is_text = self._index, self._curr, self._next.token_type is TokenType.STRING
+        if keyword.token_type is not TokenType.INTERVAL or not (is_text or self._next.token_type in _STARTS_COUNT):
+            return None
+        self._advance()
+        value = self._parse_string() if is_text else self._parse_term()
+        fields = self._parse_interval_unit()
+        if fields and self._match_text_seq("TO"):
+            fields += " to " + (self._parse_interval_unit() or self.raise_error("expected a unit"))
+        if not fields and not is_text:
+            self._retreat(start)
+            return None
+        return _call(self, "interval", value, exp.Literal.string(fields or "second")).update_positions(keyword)
+
+    def _parse_interval_unit(self: Any) -> str:
+        """Parse a unit, if one is next. The number in `DAY (3)` only reserves digits, so it is skipped."""
+        if self._curr.token_type is TokenType.STRING or not self._match_texts(_UNIT_WORDS):
+            return ""
+        unit = _UNIT_WORDS[self._prev.text.upper()]
+        if unit != "second" and self._match_pair(TokenType.L_PAREN, TokenType.NUMBER):
+            self._match_r_paren()
+        return unit

@@ -21,7 +21,7 @@ OPERATOR_NAMES = (
     "json_element", "json_member",
 )  # fmt: skip
 # Collations that order text by code point, as Argosy always does.
-BINARY_COLLATIONS = ("binary", "c", "posix", "default", "ucs_basic", "c.utf8", "c.utf-8")
+BINARY_COLLATIONS = ("binary", "c", "posix", "default", "ucs_basic", "pg_c_utf8", "c.utf8", "c.utf-8")
 INTERVAL_ARGUMENTS = ("years", "months", "weeks", "days", "hours", "mins", "secs")
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
 

@@ -240,7 +240,7 @@ class Scan:
 def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple[Field, ...]:
     """Return new fields for all columns of a table. `nullable` makes them all nullable, for an outer join."""
     return tuple(
-        Field(each.name, each.type, nullable or not each.not_null, alias, position)
+        Field(each.name, each.type, nullable or not each.not_null, alias, position, declared=each.declared)
         for position, each in enumerate(table.columns)
     )
 
@@ -310,12 +310,16 @@ class Join:
 
 @dataclass(frozen=True, slots=True)
 class Aggregate:
-    """An aggregate call. `argument` is None for COUNT(*), and `separator` is set for string aggregates."""
+    """An aggregate call. `argument` is None for COUNT(*), and `separator` is set for string aggregates.
+
+    `order` holds (descending, NULL first) for each key of ORDER BY. The argument then includes the values of the keys.
+    """
 
     name: str
     argument: Expression | None
     distinct: bool
     separator: str | None = None
+    order: tuple[tuple[bool, bool], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

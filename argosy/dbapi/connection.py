@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from argosy.api.sync import Database
-from argosy.dbapi import errors
+from argosy.dbapi import errors, reservations
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
 from argosy.dbapi.lock import CallLock, NestedCall
 from argosy.node.base.coroutine import Coro
@@ -75,7 +75,7 @@ class Connection:
         self._rollback_pending = False
         self._autocommit = autocommit
         self._closed = False
-        self._finalizer = weakref.finalize(self, leave)
+        self._finalizer = weakref.finalize(self, reservations.register(self._engine, database, self._lock, leave))
 
     @property
     def autocommit(self) -> bool:
@@ -274,7 +274,7 @@ class Cursor:
 
     arraysize = 1
     rowcount = -1
-    lastrowid: None = None
+    lastrowid: int | None = None  # the integer key of the last row that `execute` inserted
     _closed = False
     _result: Result | None = None
     _rows = NO_ROWS
@@ -410,6 +410,8 @@ class Cursor:
         if rows := result.next_nowait():  # `fetchone` can then return the first rows without taking the lock again.
             self._rows = iter(rows)
         self._result, self.rowcount = result, result.count
+        if result.last_row_id is not None:
+            self.lastrowid = result.last_row_id
 
     def _execute_many(self, operation: str, coroutine: Coro[int]) -> None:
         self.connection._prepare(self._closed)

@@ -1,6 +1,7 @@
 """The parts of a SQL engine that statements use."""
 
 from collections.abc import Callable
+from functools import cached_property
 
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.routing.router import Router
@@ -27,13 +28,17 @@ class EngineResources:
     def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
         self.now = now or router.now
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
-        self.counters = Counters(self.database)
         self.schemas = SchemaCache()
         self.workspace = Workspace()
         self.table_sizes = TableSizes(self.now)
         self.rng = router.rng
         self.sources = SYSTEM_SOURCES
         self._statement_cache = StatementCache()
+
+    @cached_property
+    def counters(self) -> Counters:
+        """The values of sequences and generated keys that this engine has reserved."""
+        return Counters(self.database)
 
     def parse(self, text: str) -> CachedStatement:
         """Parse a statement, or return it from the cache. Raises SqlError."""

@@ -73,7 +73,9 @@ class SqlCompleter(Completer):
         tables = self._catalog.tables
         if table is not None:
             descriptor = tables.get(table.lower()) or self._resolve_alias(table.lower(), document.text.lower())
-            yield from _complete_prefix(prefix, [each.name for each in descriptor.columns] if descriptor else [])
+            yield from _complete_prefix(
+                prefix, [each.name for each in descriptor.visible_columns] if descriptor else []
+            )
         elif prefix:
             yield from _complete_prefix(prefix, self._candidates(document.text.lower(), prefix.isupper()))
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice
 from typing import Any
@@ -95,6 +96,9 @@ class Shell:
     def close(self) -> None:
         """Close the output file, and warn if a transaction is still open. Its writes are discarded with the session."""
         self.screen.redirect(None)
+        if self.engine.counters.has_unused:
+            with suppress(ArgosyError, NodeError):
+                self.run(self.engine.counters.give_back())
         if self.session.transaction is not None:
             self.screen.write_error("The open transaction was rolled back because it was not committed.\n")
 
@@ -177,4 +181,6 @@ def command_tag(statement: Any) -> str:
     """Return the statement's name for the status line, such as `CREATE TABLE`. It derives from the AST class name."""
     if isinstance(statement, ast.TransactionStmt):
         return statement.action.upper()
+    if isinstance(statement, ast.RollbackTo | ast.SetTransaction):
+        return "ROLLBACK" if isinstance(statement, ast.RollbackTo) else "SET"
     return re.sub(r"(?<!^)(?=[A-Z])", " ", type(statement).__name__).upper()

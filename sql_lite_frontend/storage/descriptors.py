@@ -33,6 +33,9 @@ class Column:
     - `declared` is the type as declared, such as `CHAR(2)`. It is empty if `type`, `digits` and `scale` say everything.
     - `sequence` names the sequence that the column owns, which is dropped with it. `identity` is empty, `serial`,
       `always`, `by default` or `autoincrement`.
+    - With `autoincrement`, the sequence serves a key that follows the highest one in the table.
+    - `manual_key` marks an integer primary key that is not generated when a row has none.
+    - `generated` is the source text of the expression from which the column is computed, or empty.
     """
 
     name: str
@@ -232,6 +235,11 @@ class Table:
     def visible_columns(self) -> tuple[Column, ...]:
         """The columns that are not hidden. They have the same positions as in `columns`."""
         return tuple(each for each in self.columns if not each.hidden)
+
+    @property
+    def writable_columns(self) -> tuple[Column, ...]:
+        """The columns to which a statement can give a value: those that are neither hidden nor computed."""
+        return tuple(each for each in self.columns if not (each.hidden or each.generated))
 
     @property
     def has_hidden_key(self) -> bool:

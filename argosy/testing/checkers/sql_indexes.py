@@ -12,7 +12,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table, all_tables
 from argosy.sql.storage.index_entries import IndexEncoder
-from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, DROPPED_PREFIX, prefix_end, table_prefix
+from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, DROPPED_PREFIX, prefix_end, row_counter_key, table_prefix
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
@@ -29,7 +29,7 @@ def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
     known += [key for mark in _with_prefix(stored, DROPPED_PREFIX).values() for key in _with_prefix(stored, mark)]
     for table in tables:
         rows = _with_prefix(stored, table.prefix)
-        known += rows
+        known += [*rows, row_counter_key(table.storage_id)]
         for index in table.indexes:
             entries = _with_prefix(stored, table.index_prefix(index))
             error = _compare_index(table, index, rows, entries)

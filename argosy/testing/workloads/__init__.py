@@ -14,6 +14,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     registers   registers.py        every kind of operation on single keys; linearizable
     sets        sets.py             inserts into spans that are being scanned; no element is lost
     sql         sql.py              transfers between SQL rows, while indexes are built and dropped
+    sql-keys    sql_keys.py         foreign keys and generated keys; no orphan, and no value is generated twice
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
     watches     watches.py          watches under all kinds of writes; every version arrives once and in order
@@ -47,6 +48,12 @@ def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     return SqlWorkload(rng, clock)
 
 
+def _create_sql_keys_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql_keys import SqlKeysWorkload
+
+    return SqlKeysWorkload(rng, clock)
+
+
 WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     **{
         each.name: each
@@ -67,4 +74,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "watches": WatchWorkload,
     "locks": LockWorkload,
     "queues": QueueWorkload,
+    "sql-keys": _create_sql_keys_workload,
 }

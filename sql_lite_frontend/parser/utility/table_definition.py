@@ -45,7 +45,7 @@ def parse_create_table(reader: TokenReader) -> ast.CreateTable | None:
     if reader.peek() in ("PARTITION", "OF"):
         raise reader.unsupported(f"CREATE TABLE … {reader.peek()}")
     if not reader.at("("):
-        raise SqlError("42601", "CREATE TABLE requires a column list", table.location)
+        raise SqlError("42601", "CREATE TABLE requires a column list", reader.location)
     reader.bracketed(elements.read_element)
     if not elements.columns:
         raise SqlError("42601", "a table must have at least one column", table.location)
@@ -104,7 +104,11 @@ def _skip_storage_option(reader: TokenReader) -> bool:
 
 def read_expression(reader: TokenReader, context: str, rule: str = "bitwise") -> tuple[Any, str]:
     """Read an expression for the catalog, and return it with its source text. `context` names the clause."""
+    start = reader.index
     parsed, text = reader.parse(rule)
+    for token in reader.tokens[start : reader.index]:
+        if token.token_type.name in ("PLACEHOLDER", "COLON"):
+            raise SqlError("0A000", f"a parameter in {context} is not supported", token.start)
     return StoredExpressionParser(context).parse(parsed), text
 
 

@@ -82,7 +82,7 @@ class FromPlanner:
         if isinstance(item, ast.TableName):
             scan = table_scan(item, self._context.tables, nullable)
             self.primary_keys[item.alias] = scan.table.primary_key
-            return Relation(scan, (item.alias,), scan.fields)
+            return Relation(scan, (item.alias,), scan.visible_fields)
         if isinstance(item, ast.WorkTable):
             table = next(each for each in reversed(self._context.work_tables) if each.name == item.name)
             fields = tuple(replace(each, table=item.alias) for each in table.fields)

@@ -77,7 +77,8 @@ def _copy_from(context: TransferContext, copy: Copy, path: Path) -> int:
     table = find_table({each.name: each for each in tables}, copy.table)
     columns = _target_columns(table, copy.columns)
     names = ", ".join(quote_name(each.name) for each in columns)
-    insert = f"INSERT INTO {quote_name(table.name)} ({names}) VALUES ({', '.join('?' * len(columns))})"
+    placeholders = ", ".join("?" * len(columns))
+    insert = f"INSERT INTO {quote_name(table.name)} ({names}) OVERRIDING SYSTEM VALUE VALUES ({placeholders})"
     batch_rows = BATCH_KEYS_MAX // (1 + len(table.indexes))
     total = count = 0
     with lazy_progress(context.screen, "checking") as progress:
@@ -107,10 +108,10 @@ def _report_partial_copy(context: TransferContext, path: Path, count: int) -> No
 
 
 def _target_columns(table: Table, names: Sequence[str]) -> Sequence[Column]:
-    by_name = {each.name: each for each in table.columns}
+    by_name = {each.name: each for each in table.writable_columns}
     if unknown := [each for each in names if each not in by_name]:
         raise ShellError(f"table {table.name} has no column {unknown[0]}", f"its columns are: {', '.join(by_name)}")
-    return [by_name[each] for each in names] or table.columns
+    return [by_name[each] for each in names] or table.writable_columns
 
 
 def _read_batches(

@@ -44,7 +44,7 @@ def file_columns(path: Path, reader: RowReader, scan: Scan, options: Options, ta
             raise ShellError(f"a column name in {path} is not valid UTF-8", "name the encoding with ENCODING 'NAME'")
         if name is None:
             assert table is not None, "every field has a name in a new table"
-            hint = f"the table's columns are: {', '.join(each.name for each in table.columns)}"
+            hint = f"the table's columns are: {', '.join(each.name for each in table.writable_columns)}"
             if not reader.typed:
                 hint += "; add NO HEADER if the first line is a row, or COLUMNS (COLUMN, …) to name the fields in order"
             raise ShellError(f"table {table.name} has no column {column_names(reader.fields)[position]}", hint)
@@ -67,7 +67,7 @@ def check_options(table: Table, options: Options) -> None:
         raise ShellError(
             f"table {table.name} already exists with a different primary key ({table.column_names(table.primary_key)})"
         )
-    types = {each.name: each.type for each in table.columns}
+    types = {each.name: each.type for each in table.writable_columns}
     for name, sql_type in options.types.items():
         if types.get(name) is not sql_type:
             raise ShellError(f"table {table.name} already exists, and has no {sql_type} column {name}", "omit TYPES")
@@ -76,7 +76,8 @@ def check_options(table: Table, options: Options) -> None:
 def has_line_key(table: Table, columns: Sequence[FileColumn]) -> bool:
     """Return whether the line number must fill the key. Raises `ShellError` if the file lacks a required column."""
     names = {each.name for each in columns}
-    missing = [each.name for each in table.columns if each.name not in names and each.not_null and not each.default]
+    absent = (each for each in table.writable_columns if each.name not in names)
+    missing = [each.name for each in absent if each.not_null and not each.has_default]
     if required := [each for each in missing if not is_line_column(table, each)]:
         raise ShellError(f"column {required[0]} is NOT NULL and has no default, but the file does not have it")
     return bool(missing)

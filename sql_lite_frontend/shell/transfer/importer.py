@@ -56,7 +56,7 @@ def import_rows(context: TransferContext, argument: str) -> None:
         position = None if has_null_row else scan.keys.first({each.position: each.format.type for each in columns})
         inferred = next((each.name for each in columns if each.position == position), None)
         table = destination.create_table(context, table_name, columns, options.primary_key, inferred)
-    by_name = {each.name: each for each in table.columns}
+    by_name = {each.name: each for each in table.writable_columns}
     converters = [
         ColumnConverter(each.position, by_name[each.name], each.format, reader.typed, options.null) for each in columns
     ]
@@ -110,7 +110,9 @@ def _settle_empty_rows(
     """
     if not isinstance(reader, CsvReader) or not scan.empty_row_count:
         return []
-    required = {each.name for each in table.columns if each.not_null} if table else set(options.primary_key or ())
+    required = (
+        {each.name for each in table.writable_columns if each.not_null} if table else set(options.primary_key or ())
+    )
     nullable = required.isdisjoint(each.name for each in columns)
     count = scan.empty_row_count
     if options.empty_rows is not None:

@@ -63,7 +63,9 @@ class Loader:
         ]
         placeholders = ", ".join("?" * len(insert_columns))
         quoted_columns = ", ".join(map(quote_name, insert_columns))
-        self._insert_sql = f"INSERT INTO {quote_name(table.name)} ({quoted_columns}) VALUES ({placeholders})"
+        self._insert_sql = (
+            f"INSERT INTO {quote_name(table.name)} ({quoted_columns}) OVERRIDING SYSTEM VALUE VALUES ({placeholders})"
+        )
         self.imported = self.last_line = 0
         self.ambiguous_lines: tuple[int, int] | None = None
         self.rejected: Counter[str] = Counter()

@@ -54,7 +54,7 @@ class Scan:
         """Return the column name for each field. It is None if the existing table has no such column."""
         fields = self._reader.fields
         if self._table is not None:
-            return match_columns(fields, [each.name for each in self._table.columns])
+            return match_columns(fields, [each.name for each in self._table.writable_columns])
         given = self._options.columns or []
         return [*given, *column_names(fields)[len(given) :]]
 
@@ -87,7 +87,7 @@ class Scan:
             return
         types: dict[str, Type] = self._options.types
         if self._table is not None:
-            types = {each.name: each.type for each in self._table.columns}
+            types = {each.name: each.type for each in self._table.writable_columns}
         for name in self.names()[len(self.profiles) :]:
             declared = types.get(name or "")
             self.profiles.append(ColumnProfile(declared, reader.typed, self._options.null, reader.quotes_everything))

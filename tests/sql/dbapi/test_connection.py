@@ -367,7 +367,7 @@ def test_description_reports_names_types_and_nullability(connect):
         assert code == dbapi.STRING
     cursor.execute("INSERT INTO t VALUES (1, 'a')")
     assert cursor.description is None
-    assert cursor.lastrowid is None
+    assert cursor.lastrowid == 1
     assert cursor.connection is connection
 
 

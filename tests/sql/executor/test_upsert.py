@@ -134,7 +134,7 @@ def test_upsert_enforces_all_constraints(table):
         assert upsert_fails(table, "(1, 0, 'q', 0)", f"(k) DO UPDATE SET {change}") == state
     assert upsert_fails(table, "(1, 0, 'q', 9)", "DO NOTHING") == "23514"
     assert upsert_fails(table, "(1, 0, 'q', 9)", "(k) DO UPDATE SET n = 0") == "23514"
-    assert upsert_fails(table, "(NULL, 0, 'q', 0)", "DO NOTHING") == "23502"
+    assert upsert_fails(table, "(1, 0, 'q', 0)", "(k) DO UPDATE SET k = NULL") == "23502"
     assert upsert_fails(table, "(1, 0, 'q', 0), (2, 0, 'q', 0)", "(k) DO UPDATE SET k = 7") == "23505"
     assert upsert_fails(table, "(1, 0, 'q', 0), (2, 0, 'q', 0)", "(k) DO UPDATE SET b = 'x', n = 1") == "23505"
 

@@ -115,7 +115,7 @@ def test_executemany_is_atomic(table, in_transaction):
         table("INSERT INTO t VALUES (2, 'b', 0)")
     assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(7,), (8,), (1,)]) == "23505"
     assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(7,), (7,)]) == "23505"
-    assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(7,), (None,)]) == "23502"
+    assert error_state(table, "INSERT INTO t (k) VALUES (?)", [(7,), (None,), (1,)]) == "23505"
     assert error_state(table, "UPDATE t SET n = 1 / ? WHERE k = ?", [(1, 1), (0, 1)]) == "22012"
     assert error_state(table, "UPDATE t SET k = ? WHERE k = ?", [(9, 1), (None, 9)]) == "23502"
     if in_transaction:

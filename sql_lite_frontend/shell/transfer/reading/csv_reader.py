@@ -86,7 +86,7 @@ class CsvReader:
 
     def _detect(self, lines: list[str], first_line: int, delimiter: str | None) -> Layout:
         options, table = self._options, self._table
-        names = options.columns or ([each.name for each in table.columns] if table else [])
+        names = options.columns or ([each.name for each in table.writable_columns] if table else [])
         self._dialect = detect_dialect(lines, options, delimiter, names)
         if delimiter is None and self._source.format == "tsv" and not self._is_rectangular(lines, names):
             self._dialect = detect_dialect(lines, options, "\t", names)
@@ -271,7 +271,7 @@ class CsvReader:
 
     def _has_typed_column(self, header: list[str]) -> bool:
         """Return whether some column cannot hold its own name as a value."""
-        types = {each.name: each.type for each in self._table.columns} if self._table else {}
+        types = {each.name: each.type for each in self._table.writable_columns} if self._table else {}
         if any(types.get(find_column(each, list(types)) or "", Type.TEXT) is not Type.TEXT for each in self._header):
             return True
         rows = [each for each in self._layout.rows if list(map(normalize_name, each.fields)) != header]

@@ -47,7 +47,7 @@ class JsonReader:
                 "omit them; JSON has its own null and names the columns in each record",
             )
         self._source, self._options = source, options
-        self._names = [each.name for each in table.columns] if table else []
+        self._names = [each.name for each in table.writable_columns] if table else []
         self.fields: list[str] = []
         self._key = options.records or ""
         self._by_line = False

@@ -47,7 +47,7 @@ def detect_layout(path: Path, records: Sequence[Record], options: Options, table
     records = [each._replace(fields=each.fields[: FIELDS_MAX + 1]) for each in records if not is_blank(each)]
     if not records:
         raise ShellError(f"cannot read the columns from the first line of {path}: the file is empty")
-    names = options.columns or ([each.name for each in table.columns] if table else [])
+    names = options.columns or ([each.name for each in table.writable_columns] if table else [])
     start = 0 if options.skip is not None else _skip_preamble(path, records, options, names)
     first, rows = records[start], [each for each in records[start + 1 :] if not each.error]
     if first.error:
@@ -72,7 +72,7 @@ def positional_names(count: int, table: Table | None, options: Options) -> list[
     """
     if options.columns or table is None:
         return options.columns or [f"column{number}" for number in range(1, count + 1)]
-    names = [each.name for each in table.columns]
+    names = [each.name for each in table.writable_columns]
     return names[1:] if count < len(names) and is_line_column(table, names[0]) else names
 
 
@@ -198,7 +198,7 @@ def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options
 
 def _check_first_row(path: Path, first: Record, rows: Sequence[Record], table: Table, names: Sequence[str]) -> None:
     """Raise `ShellError` if a record that names no column of the table may still be a header or a title."""
-    all_names = [each.name for each in table.columns]
+    all_names = [each.name for each in table.writable_columns]
     after_gap = [each for before, each in pairwise((first, *rows)) if each.first > before.last + 1]
     candidates = [each for each in rows if len(_filled(each.fields)) > 1] + after_gap
     if header := next((each for each in candidates if _names_columns(each, all_names)), None):
@@ -208,7 +208,7 @@ def _check_first_row(path: Path, first: Record, rows: Sequence[Record], table: T
         )
     if any(map(looks_like_value, first.fields)):
         return
-    types = {each.name: each.type for each in table.columns}
+    types = {each.name: each.type for each in table.writable_columns}
     typed = value_columns(rows, len(first.fields))
     for position, (text, name) in enumerate(zip(first.fields, names, strict=False)):
         if not _filled([text]) or text in NULL_MARKERS:

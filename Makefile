@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test soak fuzz chaos compiled test-compiled check check-format check-lint check-types check-layers check-tidy fix bench mutants clean
+.PHONY: help demo test soak fuzz chaos compiled test-compiled check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -20,6 +20,7 @@ help:
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
 	@echo "make mutants        Check that the simulator finds injected bugs (30 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
+	@echo "make bench-full     Run the same benchmarks and the long ones (up to an hour)."
 	@echo "make compiled       Build a faster, compiled Argosy in build/compiled. Needs a C compiler."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
@@ -70,6 +71,9 @@ fix: $(READY)
 # OUTPUT=directory replaces bench-report. After Ctrl-C, the report covers the finished measurements.
 bench: $(READY)
 	$(BIN)/python -m argosy.bench suite $(if $(OUTPUT),--output $(OUTPUT))
+
+bench-full: $(READY)
+	$(BIN)/python -m argosy.bench suite --full $(if $(OUTPUT),--output $(OUTPUT))
 
 # `make bench` and `argosy bench` then measure this build. build/ is removed first, or stale files would be included.
 compiled: $(READY)

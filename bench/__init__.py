@@ -14,8 +14,8 @@ next to the throughput, because CPU time depends little on other activity. Argos
 alternating runs (A B A B). The benchmarks do not cover several machines, TLS, or baselines other than etcd, SQLite and
 LMDB.
 
-- `cli`: the `argosy bench` commands.
-- `options`: options that several commands share.
+- `cli`: the entry point and exit codes of `argosy bench`.
+- `commands`: one module per family of commands.
 - `harness`: node and etcd processes, load generators and CPU accounting.
 - `workloads`: client behavior, such as YCSB and bank transfers.
 - `scenarios`: one module per benchmark.

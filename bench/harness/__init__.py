@@ -5,11 +5,8 @@ application would and therefore needs more CPU. Both verify every reply.
 
 - `cluster`: a cluster of node processes on loopback.
 - `etcd`: a three-member etcd cluster as a baseline, loaded by h2load.
-- `grpc_client`: a minimal gRPC client, for loads on etcd that h2load cannot send.
 - `processes`: CPU and memory accounting from /proc, free ports and cleanup.
-- `wire_client`: a minimal client with pre-encoded requests.
-- `load_generator`: a closed-loop generator of puts and gets that runs as its own process.
-- `open_loop`: a generator of puts and gets at a fixed rate.
 - `runner`: closed and open loops that run workloads through the client library.
 - `compiled_build`: the switch to the mypyc build in a clone.
+- `wire`: clients and load generators that speak a wire protocol directly.
 """

@@ -1,7 +1,7 @@
 """`argosy bench kv`: autocommit puts or gets against a local cluster, optionally compared with etcd.
 
-This module looks up the routes, controls the process of `bench/harness/load_generator.py`, and samples the CPU time of
-the nodes before and after each run.
+This module looks up the routes, controls the process of `bench/harness/wire/load_generator.py`, and samples the CPU
+time of the nodes before and after each run.
 """
 
 import json
@@ -14,7 +14,7 @@ from typing import Any
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
-from argosy.bench.harness.wire_client import LoadRoute
+from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
@@ -58,7 +58,7 @@ class GeneratorProcess:
             "created_ts": cluster.request(GetTimestamps(1)).first,
             "routes": [asdict(each) for each in lookup_routes(cluster, params.ranges)],
         }
-        command = [sys.executable, "-m", "argosy.bench.harness.load_generator"]
+        command = [sys.executable, "-m", "argosy.bench.harness.wire.load_generator"]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def __enter__(self) -> "GeneratorProcess":

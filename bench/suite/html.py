@@ -13,9 +13,10 @@ from typing import Any
 
 from argosy.bench.results.console import flatten_row
 from argosy.bench.results.statistics import ResultRow
-from argosy.bench.scenarios.scale import BOTTLENECKS
-from argosy.bench.suite import plots
-from argosy.bench.suite.sections import SECTIONS, Goal, Section
+from argosy.bench.scenarios.scaling.request_cost import BOTTLENECKS
+from argosy.bench.suite.plots.style import to_png
+from argosy.bench.suite.section import Section
+from argosy.bench.suite.sections import all_sections
 
 REPORT_FILE = "report.html"
 STYLE = """
@@ -27,7 +28,6 @@ img { max-width: 100%; height: auto } p { max-width: 50rem } dt { font-weight: 6
 th, td { padding: .25rem .6rem; border-bottom: 1px solid #e3e6e8; text-align: left; vertical-align: top }
 td.number { text-align: right; font-variant-numeric: tabular-nums; white-space: nowrap } th { font-weight: 600 }
 .note { background: #fff4e0; border-left: 4px solid #d9822b; padding: .4rem .8rem }
-.yes { color: #2c7a4b } .no { color: #c23b22 }
 """
 GLOSSARY = (
     ("per second", "Requests completed per second: the median of the runs, next to the slowest and fastest run."),
@@ -62,10 +62,10 @@ GLOSSARY = (
 def write_report(directory: Path, rows: Sequence[ResultRow]) -> Path:
     """Write the report and its plots into `directory`, and return the report's path."""
     images = {}
-    for section in SECTIONS:
+    for section in all_sections():
         figure = section.draw(_section_rows(section, rows))
         if figure is not None:
-            images[section.name] = plots.to_png(figure)
+            images[section.name] = to_png(figure)
             (directory / f"{section.name}.png").write_bytes(images[section.name])
     path = directory / REPORT_FILE
     path.write_text(render_page(rows, images), encoding="utf-8")
@@ -75,7 +75,7 @@ def write_report(directory: Path, rows: Sequence[ResultRow]) -> Path:
 def render_page(rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
     """Return the complete HTML page."""
     environment: ResultRow = next((row["about"] for row in rows if "about" in row), {})
-    sections = [section for section in SECTIONS if any(row.get("part") == section.name for row in rows)]
+    sections = [section for section in all_sections() if any(row.get("part") == section.name for row in rows)]
     body = [
         "<h1>Argosy benchmark report</h1>",
         _paragraph(
@@ -113,7 +113,7 @@ def _render_environment(environment: ResultRow) -> str:
 
 
 def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> str:
-    """Render the ratios of all sections with their spread, and the status of each goal."""
+    """Render the ratios of all sections with their spread."""
     cells: list[list[Any]] = []
     for section in sections:
         for row in _section_rows(section, rows):
@@ -134,18 +134,7 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
     if cells:
         headings = ("section", "operation", "ratio", "metric", "median", "min to max", "CPU per request")
         summary += _table(headings, cells)
-    goals = [_render_goal(goal, rows) for section in sections for goal in section.goals]
-    return summary + "".join(goals)
-
-
-def _render_goal(goal: Goal, rows: Sequence[ResultRow]) -> str:
-    row = next((row for row in rows if "ratio" in row and row["operation"] == goal.operation), None)
-    text = f"Goal: a ratio of at least {goal.minimum:g} for {goal.text}. "
-    if row is None:
-        return f"<p>{escape(text)}Not measured.</p>"
-    reached = row[goal.metric] >= goal.minimum
-    word = "reached" if reached else "missed"
-    return f'<p>{escape(text)}<b class="{"yes" if reached else "no"}">{row[goal.metric]:g}: {word}.</b></p>'
+    return summary
 
 
 def _render_section(section: Section, rows: Sequence[ResultRow], image: bytes | None) -> str:

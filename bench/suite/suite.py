@@ -5,7 +5,7 @@ Each row is appended to the result file as a JSON line as soon as it exists. The
 
 import json
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -14,7 +14,8 @@ from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.suite import html
-from argosy.bench.suite.sections import SECTIONS, Section
+from argosy.bench.suite.section import Section
+from argosy.bench.suite.sections import all_sections
 from argosy.testing.checkers.history import Violation
 
 RESULTS_FILE = "results.json"
@@ -85,7 +86,8 @@ def _format_errors(errors: BaseExceptionGroup[Any]) -> str:
     return "; ".join(messages)
 
 
-def select_sections(names: Iterable[str]) -> list[Section]:
-    """Return the named sections in suite order, or all sections if `names` is empty."""
-    selected = set(names) or {section.name for section in SECTIONS}
-    return [section for section in SECTIONS if section.name in selected]
+def select_sections(names: Collection[str], full: bool = False) -> list[Section]:
+    """Return the named sections in suite order. Without names, return the main sections, or all of them if `full`."""
+    if names:
+        return [section for section in all_sections() if section.name in names]
+    return [section for section in all_sections() if full or not section.full_only]

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from argosy.bench.harness.processes import child_pids, cpu_seconds, free_ports, resident_bytes
-from argosy.bench.harness.wire_client import RequestTemplate
+from argosy.bench.harness.wire.wire_client import RequestTemplate
 from argosy.bench.results import console
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
 from argosy.bench.scenarios.local import policy

@@ -7,7 +7,7 @@ import trio
 
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster
-from argosy.bench.scenarios import overload
+from argosy.bench.scenarios.resilience import overload
 
 GETS = 300
 VALUE = bytes(1 << 20)

@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from argosy.bench.options import StrictFloatRange
+from argosy.bench.commands.options import StrictFloatRange
 from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
 from tests.simulator.failure_report import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure

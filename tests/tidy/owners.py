@@ -39,7 +39,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "mypy_extensions": ("node/*", "ranges/*", "txn/*"),
     "setuptools": ("argosy/building/*",),
     "mypyc": ("argosy/building/*",),
-    "matplotlib": ("bench/suite/plots.py", "bench/suite/sections.py"),
+    "matplotlib": ("bench/suite/plots/*", "bench/suite/section.py"),
     "pytest": ("argosy/plugin.py",),
     # sockets
     "socket": (
@@ -51,7 +51,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/api/coordination/recipes/checks.py",
         "bench/*",
     ),
-    "select": ("node/storage/state/writer_client.py", "bench/harness/load_generator.py"),
+    "select": ("node/storage/state/writer_client.py", "bench/harness/wire/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
     "http": ("argosy/api/coordination/recipes/checks.py", "bench/*"),
     "ssl": ("node/transport/tls.py",),

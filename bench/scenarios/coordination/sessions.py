@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 import argosy
 from argosy.api.arguments import as_span
-from argosy.bench.harness.grpc_client import GrpcConnection, connect_grpc, decode_fields, encode_fields
+from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, decode_fields, encode_fields
 from argosy.bench.results.errors import BenchFailed
 
 LEASE_SECONDS = 10

@@ -5,26 +5,31 @@ import json
 import re
 from dataclasses import replace
 from html import escape
+from importlib import import_module
 from xml.etree import ElementTree
 
 import pytest
 from click.testing import CliRunner
 
-import argosy.bench.cli
+import argosy.bench.commands.output
 import argosy.bench.suite.suite
-from argosy.bench.cli import SECTION_NAMES, main
+from argosy.bench.cli import main
 from argosy.bench.results.environment import environment_row
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
-from argosy.bench.scenarios import events
-from argosy.bench.scenarios.events import ClusterEvent
 from argosy.bench.scenarios.local.embedded import BACKENDS
 from argosy.bench.scenarios.local.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
-from argosy.bench.scenarios.scale import scaling_ratio
-from argosy.bench.suite import html, plots
-from argosy.bench.suite.sections import SECTIONS, Section
-from argosy.bench.suite.suite import Suite
+from argosy.bench.scenarios.resilience import events
+from argosy.bench.scenarios.resilience.events import ClusterEvent
+from argosy.bench.scenarios.scaling.request_cost import scaling_ratio
+from argosy.bench.suite import html
+from argosy.bench.suite.plots.timeline import plot_events
+from argosy.bench.suite.section import Section
+from argosy.bench.suite.sections import SECTION_MODULES, all_sections
+from argosy.bench.suite.suite import Suite, select_sections
 from argosy.bench.workloads.ycsb import MIXES
+
+SECTIONS = all_sections()
 
 
 def runs(factor: float = 1.0, **extra) -> list[RunResult]:
@@ -87,10 +92,11 @@ def canned_rows() -> list[dict]:
     add_rows(
         "idle", {"peer": "argosy", "operation": "idle", "shape": {"ranges": 300}, "cpu_share_per_node": [0.01, 0.02]}
     )
+    unmeasured = [each for each in SECTIONS if all(row["part"] != each.name for row in rows)]
     return [
         environment_row("suite", {"seed": 1}),
         *rows,
-        {"part": "failover", "note": 'Not measured: <time> & "again" were over'},
+        *({"part": each.name, "note": 'Not measured: <time> & "again" were over'} for each in unmeasured),
     ]
 
 
@@ -122,26 +128,19 @@ def test_plots_are_also_saved_as_files(report_path):
 def test_failed_requests_have_one_legend_entry():
     rows = [row for row in canned_rows() if row.get("part") == "events"]
     rows[-1]["failed"] *= 3
-    figure = plots.plot_events(rows)
+    figure = plot_events(rows)
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["max", "p99", "p50", "failed"]
 
 
-def test_report_contains_sections_machine_goals_and_escaped_notes(report_path):
+def test_report_contains_sections_machine_and_escaped_notes(report_path):
     text = report_path.read_text()
     for section in SECTIONS:
         assert f">{escape(section.title)}</h2>" in text
-    goals = ("Goal: a ratio of at least 0.5", "Goal: a ratio of at least 0.8")
-    for each in ("cores", "GiB of memory", *goals, "argosy/etcd", "9/3 nodes"):
+    for each in ("cores", "GiB of memory", "argosy/etcd", "9/3 nodes"):
         assert each in text
-    assert "1: reached." in text
+    assert "Goal" not in text
     assert "Bottleneck “cores”" in text
     assert "Not measured: &lt;time&gt; &amp; &quot;again&quot; were over" in text
-
-
-def test_missed_and_unmeasured_goals_are_marked():
-    row = {"part": "bank", "ratio": "argosy/etcd", "operation": "transfer", "shape": {}, "per_second": 0.49}
-    assert "0.49: missed." in html.render_page([row], {})
-    assert "Not measured." in html.render_page([{"part": "bank", "note": "none"}], {})
 
 
 def test_report_can_be_rebuilt_from_the_results_file(tmp_path, rows, report_path):
@@ -225,7 +224,7 @@ def test_section_is_stopped_and_closed_at_the_time_limit(tmp_path):
 
 def test_overrunning_section_keeps_all_its_rows(tmp_path, monkeypatch):
     rows = [row for row in canned_rows() if row.get("part") == "events"]
-    monkeypatch.setattr("argosy.bench.scenarios.events.run", lambda params, progress: rows)
+    monkeypatch.setattr("argosy.bench.scenarios.resilience.events.run", lambda params, progress: rows)
     section = replace(next(section for section in SECTIONS if section.name == "events"), estimated_seconds=-1.0)
     suite, _, text = run_suite(tmp_path, section, minutes=0.0)
     assert suite.rows[1:-1] == rows
@@ -241,13 +240,21 @@ def test_missing_baseline_is_noted_in_the_report(tmp_path, monkeypatch):
     assert "Not compared with etcd" in text
 
 
-def test_command_line_lists_every_section():
-    assert tuple(section.name for section in SECTIONS) == SECTION_NAMES
+def test_every_section_is_registered():
+    modules = [import_module(f"argosy.bench.suite.sections.{name}") for name in set(SECTION_MODULES.values())]
+    assert sorted(section.name for module in modules for section in module.SECTIONS) == sorted(SECTION_MODULES)
+
+
+def test_long_sections_run_only_on_request():
+    long = [section.name for section in SECTIONS if section.full_only]
+    assert select_sections((), full=True) == SECTIONS
+    assert [section.name for section in SECTIONS if section not in select_sections(())] == long
+    assert [section.name for section in select_sections(("idle", *long)) if section.full_only] == long
 
 
 @pytest.mark.parametrize("command", [["suite"], ["report", __file__]])
 def test_missing_matplotlib_fails_before_any_measurement(monkeypatch, tmp_path, command):
-    monkeypatch.setattr(argosy.bench.cli, "find_spec", lambda name: None)
+    monkeypatch.setattr(argosy.bench.commands.output, "find_spec", lambda name: None)
     result = CliRunner().invoke(main, [*command, "--output", str(tmp_path / "out")])
     assert result.exit_code == 1
     assert "pip install '.[bench]'" in result.output

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from argosy.bench.scenarios.events import (
+from argosy.bench.scenarios.resilience.events import (
     NODES,
     ClusterEvent,
     EventScenario,

@@ -15,7 +15,7 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from argosy.bench.harness.wire_client import (
+from argosy.bench.harness.wire.wire_client import (
     OVERLOADED_BODY,
     LoadRoute,
     RequestTemplate,

@@ -5,7 +5,7 @@ from click.testing import CliRunner
 
 from argosy.bench.cli import main
 from argosy.bench.results.statistics import RunResult
-from argosy.bench.scenarios.scale import BOTTLENECKS, ScaleParams, _result_row, bottleneck, scaling_ratio
+from argosy.bench.scenarios.scaling.request_cost import BOTTLENECKS, ScaleParams, _result_row, bottleneck, scaling_ratio
 
 
 @pytest.mark.parametrize(

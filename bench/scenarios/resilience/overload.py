@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from statistics import median
 
 from argosy.bench.harness.cluster import ProcessCluster
-from argosy.bench.harness.open_loop import OpenLoopGenerator, OpenLoopResult
+from argosy.bench.harness.wire.open_loop import OpenLoopGenerator, OpenLoopResult
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow, percentile
 from argosy.bench.scenarios import kv

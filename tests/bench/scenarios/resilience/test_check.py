@@ -5,9 +5,9 @@ import json
 import pytest
 from click.testing import CliRunner
 
-import argosy.bench.scenarios.check
+import argosy.bench.scenarios.resilience.check
 from argosy.bench.cli import main
-from argosy.bench.scenarios.check import CheckParams, RunProgress
+from argosy.bench.scenarios.resilience.check import CheckParams, RunProgress
 from argosy.testing.checkers.history import Violation
 
 
@@ -38,7 +38,9 @@ def test_every_command_has_help(command):
 
 
 def test_json_output_starts_with_the_environment(monkeypatch):
-    monkeypatch.setattr(argosy.bench.scenarios.check, "run", lambda params: {"peer": "argosy", "seen": params.clients})
+    monkeypatch.setattr(
+        argosy.bench.scenarios.resilience.check, "run", lambda params: {"peer": "argosy", "seen": params.clients}
+    )
     result = CliRunner().invoke(main, ["check", "--clients", "5", "--seed", "9", "--json"])
     about, row = map(json.loads, result.stdout.splitlines())
     assert row == {"peer": "argosy", "seen": 5}
@@ -51,7 +53,7 @@ def test_ctrl_c_in_an_exception_group_exits_with_130(monkeypatch):
     def interrupted(params):
         raise BaseExceptionGroup("tasks", [KeyboardInterrupt()])
 
-    monkeypatch.setattr(argosy.bench.scenarios.check, "run", interrupted)
+    monkeypatch.setattr(argosy.bench.scenarios.resilience.check, "run", interrupted)
     assert CliRunner().invoke(main, ["check"]).exit_code == 130
 
 
@@ -59,7 +61,7 @@ def test_violation_is_printed_and_exits_with_1(monkeypatch):
     def violate(params):
         raise Violation(f"G0: {params.workload} by {params.clients}")
 
-    monkeypatch.setattr(argosy.bench.scenarios.check, "run", violate)
+    monkeypatch.setattr(argosy.bench.scenarios.resilience.check, "run", violate)
     result = CliRunner().invoke(main, ["check", "--workload", "lists", "--clients", "5"])
     assert result.exit_code == 1
     assert result.output == "Error: G0: lists by 5\n"

@@ -11,8 +11,8 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from argosy.bench.harness.load_generator import VALUE_BYTES, expected_value, key_numbers
-from argosy.bench.harness.wire_client import (
+from argosy.bench.harness.wire.load_generator import VALUE_BYTES, expected_value, key_numbers
+from argosy.bench.harness.wire.wire_client import (
     OVERLOADED_BODY,
     LoadRoute,
     RequestTemplate,

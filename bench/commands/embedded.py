@@ -1,0 +1,49 @@
+"""Commands that measure an embedded database."""
+
+import click
+
+from argosy.bench.commands.options import (
+    SECONDS_TYPE,
+    json_option,
+    seed_option,
+)
+from argosy.bench.commands.output import run_and_print
+
+
+@click.command(short_help="Compare an embedded database with SQLite and LMDB.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each store this many times.")
+@seed_option
+@json_option
+def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
+    """Compare point gets and durable puts of an embedded database with SQLite and LMDB, in alternating runs."""
+    from argosy.bench.scenarios.local.embedded import run
+
+    run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
+
+
+@click.command("async", short_help="Compare the async API under asyncio and trio.")
+@click.option("--tasks", default=64, type=click.IntRange(1, 4096), help="Run this many concurrent tasks.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each library this many times.")
+@seed_option
+@json_option
+def event_loops(tasks: int, seconds: float, runs: int, seed: int, as_json: bool) -> None:
+    """Compare gets and durable puts of the async API under asyncio and trio, in alternating runs.
+
+    The tasks share one database: first an embedded one, then a connection to a node in another process. Every value
+    read is verified. `cpu_us_per_request_all` is the CPU time of the process that runs the tasks.
+    """
+    from argosy.bench.scenarios.local.event_loops import run
+
+    run_and_print(as_json, lambda progress: run(tasks, seconds, runs, seed, progress))
+
+
+@click.command(short_help="Measure the pause when a shared directory changes owner.")
+@click.option("--trials", default=10, type=click.IntRange(1, 100), help="Kill the owner this many times.")
+@json_option
+def takeover(trials: int, as_json: bool) -> None:
+    """Measure the time from the SIGKILL of a shared directory's owner to the next acknowledged write."""
+    from argosy.bench.scenarios.local.takeover import run
+
+    run_and_print(as_json, lambda progress: run(trials, progress))

@@ -1,0 +1,137 @@
+"""Commands that measure key-value requests and transactions on a local cluster."""
+
+from itertools import chain
+from typing import Any
+
+import click
+
+from argosy.bench.commands.options import (
+    NODES_MAX,
+    SECONDS_TYPE,
+    json_option,
+    reject_ignored_options,
+    seed_option,
+)
+from argosy.bench.commands.output import run_and_print
+
+
+@click.command(short_help="Measure puts, gets or the YCSB workloads A to F.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--connections", default=64, type=click.IntRange(1, 4096), help="Open this many TCP connections.")
+@click.option(
+    "--inflight", default=1, type=click.IntRange(1, 1024), help="Keep this many requests in flight per connection."
+)
+@click.option("--ranges", default=1, type=click.IntRange(1, 1024), help="Spread the keys over this many ranges.")
+@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
+@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@click.option(
+    "--ycsb", "mixes", multiple=True, type=click.Choice("ABCDEF"), help="Run this YCSB workload. May be repeated."
+)
+@click.option(
+    "--keys",
+    type=click.Choice(["uniform", "zipfian", "latest"]),
+    help="Override the key distribution of the YCSB workload.",
+)
+@click.option(
+    "--records", default=10_000, type=click.IntRange(100, 10_000_000), help="Load this many YCSB records first."
+)
+@click.option("--value-bytes", default=1_000, type=click.IntRange(100, 1 << 20), help="Use YCSB records of this size.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios. Not for --ycsb.")
+@seed_option
+@json_option
+def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], keys: str | None, **shape: Any) -> None:
+    """Measure single puts or gets, or the YCSB workloads.
+
+    \b
+    A  50% reads, 50% updates (zipfian)
+    B  95% reads, 5% updates (zipfian)
+    C  reads only (zipfian)
+    D  95% reads of new records, 5% inserts (latest)
+    E  95% scans of up to 100 records, 5% inserts (zipfian)
+    F  50% reads, 50% read-modify-writes (zipfian)
+
+    Puts and gets come from a lightweight process that speaks the wire protocol. It picks keys uniformly and checks the
+    value of every get. YCSB uses the client library. It checks that every value read was written for its key and that
+    scans miss nothing, and it reads all records back at the end. Several workloads run in sequence on one cluster.
+    """
+    reject_ignored_options(
+        ("operation", "peer") if mixes else ("keys", "records", "value_bytes"), "with" if mixes else "without"
+    )
+    if mixes:
+        from argosy.bench.scenarios import ycsb
+
+        run_and_print(as_json, lambda progress: ycsb.run(ycsb.YcsbParams(mixes, keys=keys or "", **shape), progress))
+        return
+    from argosy.bench.scenarios.kv import KvParams, run
+
+    kv_options = {name: value for name, value in shape.items() if name not in ("records", "value_bytes")}
+    run_and_print(as_json, lambda progress: run(KvParams(operation=operation, **kv_options), peer, progress))
+
+
+@click.command(short_help="Measure transactions that span two ranges.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--clients", default=64, type=click.IntRange(1, 1024), help="Run this many concurrent clients.")
+@click.option(
+    "--connections",
+    default=1,
+    type=click.IntRange(1, 1024),
+    help="Share this many connections among the Argosy clients.",
+)
+@click.option("--ranges", default=2, type=click.IntRange(2, 64), help="Spread the accounts over this many ranges.")
+@click.option(
+    "--accounts", default=10_000, type=click.IntRange(10, 1_000_000), help="Create this many accounts per range."
+)
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
+@seed_option
+@json_option
+def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
+    """Measure bank transfers between ranges whose leaders are on different nodes.
+
+    Each transfer is a strictly serializable transaction that reads and writes two keys in two ranges. At the end, the
+    total balance must equal the initial total, both in the latest state and at the commit timestamps of some transfers.
+    With --peer etcd, the runs alternate with etcd's compare-and-put transaction on one key, from the same number of
+    clients.
+    """
+    from argosy.bench.scenarios.bank import BankParams, run
+
+    if shape["clients"] % shape["connections"]:
+        raise click.UsageError("--clients must be a multiple of --connections")
+    run_and_print(as_json, lambda progress: run(BankParams(**shape), peer, progress))
+
+
+@click.command(short_help="Measure watches, compare-and-set, locks and leases.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@click.option("--leases", default=10_000, type=click.IntRange(0, 100_000), help="Keep this many idle leases alive.")
+@click.option("--watches", default=1_000, type=click.IntRange(0, 5_000), help="Keep this many idle watches open.")
+@click.option("--idle-seconds", default=10.0, type=SECONDS_TYPE, help="Measure their cost for this long.")
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
+@json_option
+def coordination(as_json: bool, peer: str | None, **options: Any) -> None:
+    """Measure the coordination primitives on three nodes, from one asyncio process.
+
+    \b
+    watch-latency      from sending a put until a watcher has its event
+    watch-events       events per second that reach 100 watchers of one prefix
+    compare-and-set    64 clients that each update their own key
+    lock               hand-overs of one lock among 8 connections
+    idle-coordination  cores per node for idle leases and watches
+    """
+    from argosy.bench.scenarios.coordination.run import CoordinationParams, run
+
+    run_and_print(as_json, lambda progress: chain.from_iterable(run(CoordinationParams(**options), peer, progress)))
+
+
+@click.command(short_help="Measure the CPU and memory cost of idle ranges.")
+@click.option("--ranges", default=10_000, type=click.IntRange(10, 100_000), help="Create this many ranges.")
+@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Observe the idle cluster for this long.")
+@json_option
+def idle(ranges: int, seconds: float, as_json: bool) -> None:
+    """Measure the CPU and memory cost of ranges that receive no requests."""
+    from argosy.bench.scenarios.idle import run
+
+    run_and_print(as_json, lambda progress: run(ranges, seconds, progress))

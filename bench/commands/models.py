@@ -1,0 +1,38 @@
+"""Commands that measure the simulator and the scheduler, without node processes."""
+
+import click
+
+from argosy.bench.commands.options import (
+    json_option,
+)
+from argosy.bench.commands.output import run_and_print
+from argosy.cli.support.options import StrictFloatRange
+
+
+@click.command(short_help="Measure the speed of the simulator.")
+@click.option(
+    "--seconds", default=60.0, type=StrictFloatRange(1), help="Inject faults for this many simulated seconds."
+)
+@click.option("--runs", default=3, type=click.IntRange(1), help="Run this many seeds.")
+@click.option("--profile", is_flag=True, help="Print a CPU profile of each run.")
+@json_option
+def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
+    """Measure the speed of the simulator with three nodes, ten ranges, 100 writes per second and injected faults."""
+    from argosy.bench.scenarios.local.simulator import run
+
+    run_and_print(as_json, lambda progress: run(seconds, runs, profile, progress))
+
+
+@click.command(short_help="Measure replica scheduling for a large cluster.")
+@click.option("--nodes", default=100, type=click.IntRange(6, 1_000), help="Model this many nodes, of which one dies.")
+@click.option("--ranges", default=100_000, type=click.IntRange(10, 1_000_000), help="Model this many ranges.")
+@click.option("--mixed", is_flag=True, help="Place replicas at random, so that few ranges share the same nodes.")
+@json_option
+def policy(nodes: int, ranges: int, mixed: bool, as_json: bool) -> None:
+    """Measure the scheduling of the placement driver on a model of a large cluster, without running any nodes.
+
+    One node dies. The output gives the rounds and moves needed to recover, and the CPU time per round.
+    """
+    from argosy.bench.scenarios.local.policy import run
+
+    run_and_print(as_json, lambda progress: run(nodes, ranges, mixed))

@@ -1,0 +1,80 @@
+"""Commands that measure a cluster under faults, changes and overload."""
+
+from typing import Any
+
+import click
+
+from argosy.bench.commands.options import (
+    NODES_MAX,
+    SECONDS_TYPE,
+    json_option,
+    seed_option,
+)
+from argosy.bench.commands.output import run_and_print
+from argosy.cli.support.options import StrictFloatRange
+from argosy.testing.workloads import WORKLOADS
+
+
+@click.command(short_help="Measure goodput at 2 and 10 times the sustainable load.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
+@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@click.option("--seconds", default=4.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many rounds.")
+@json_option
+def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: bool) -> None:
+    """Offer 1, 2 and 10 times the sustainable load in an open loop, and compare the goodput with the peak.
+
+    Each round measures the sustainable load first. Goodput (per_second) counts the requests that succeed within one
+    second of being due. share_of_peak divides it by the best goodput of the same round.
+    """
+    from argosy.bench.scenarios.resilience.overload import run
+
+    run_and_print(as_json, lambda progress: run(nodes, operation, seconds, runs, progress))
+
+
+@click.command(short_help="Measure latency during a split, move, crash and join.")
+@click.option("--per-second", default=300.0, type=StrictFloatRange(10), help="Send requests at this rate.")
+@click.option("--ranges", default=4, type=click.IntRange(1, 64), help="Start with this many ranges.")
+@click.option("--calm", default=3.0, type=StrictFloatRange(0.5), help="Wait this many seconds after each event.")
+@seed_option
+@json_option
+def events(as_json: bool, **shape: Any) -> None:
+    """Measure latency while a range splits, a replica moves, a leader is killed and a node joins.
+
+    Reads and updates arrive at a fixed rate, whether or not earlier requests have finished, so an outage affects every
+    request that is due during it. Every value read is verified. The output has one line per event, with its duration
+    and the latencies until the next event. With --json, the last line has the p50, p99 and maximum latency for every
+    100 ms.
+    """
+    from argosy.bench.scenarios.resilience.events import EventsParams, run
+
+    run_and_print(as_json, lambda progress: run(EventsParams(**shape), progress))
+
+
+@click.command(short_help="Measure the write outage after a leader is killed.")
+@click.option("--trials", default=10, type=click.IntRange(1, 100), help="Kill the leader this many times.")
+@json_option
+def failover(trials: int, as_json: bool) -> None:
+    """Measure the time from the SIGKILL of a range's leader to the next acknowledged write."""
+    from argosy.bench.scenarios.resilience.failover import run
+
+    run_and_print(as_json, lambda progress: run(trials, progress))
+
+
+@click.command(short_help="Check consistency on real nodes, optionally with a crash.")
+@click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="Run this workload.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--clients", default=8, type=click.IntRange(1, 256), help="Run this many clients, one per connection.")
+@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Run for this long.")
+@click.option(
+    "--operations", default=0, type=click.IntRange(0), help="Stop after this many operations; 0 uses --seconds."
+)
+@click.option("--kill", is_flag=True, help="Kill the node with the most leaders during the run, and restart it.")
+@click.option("--seed", default=0, help="Seed the random choices of the clients.")
+@json_option
+def check(as_json: bool, **shape: Any) -> None:
+    """Run a workload on real nodes, and check what the clients observed against the consistency guarantees."""
+    from argosy.bench.scenarios.resilience.check import CheckParams, run
+
+    run_and_print(as_json, lambda progress: [run(CheckParams(**shape))])

@@ -1,0 +1,74 @@
+"""Commands that run the suite and write its report."""
+
+import sys
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from argosy.bench.commands.options import (
+    seed_option,
+)
+from argosy.bench.commands.output import EXIT_INTERRUPTED, prepare_output_dir
+from argosy.bench.suite.sections import SECTION_NAMES
+from argosy.cli.support.options import StrictFloatRange
+
+FULL_MINUTES = 60.0
+
+
+@click.command(short_help="Run the main benchmarks and write a report. Start here.")
+@click.option(
+    "--output",
+    default="bench-report",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Write the report to this directory.",
+)
+@click.option("--full", is_flag=True, help="Add the long benchmarks, and raise the default of --minutes to 60.")
+@click.option(
+    "--minutes", default=10.0, type=StrictFloatRange(0.1), help="Skip sections that would exceed this time limit."
+)
+@click.option("--only", multiple=True, type=click.Choice(SECTION_NAMES), help="Run only this section. May be repeated.")
+@seed_option
+def suite(output: Path, full: bool, minutes: float, only: tuple[str, ...], seed: int) -> None:
+    """Run the main benchmarks and write the report to report.html.
+
+    Argosy is compared with etcd if etcd is installed. The output directory also receives the plots as PNG files, and
+    results.json for the `compare` and `report` commands. After Ctrl-C, the report covers the finished measurements and
+    the exit code is 130.
+    """
+    prepare_output_dir(output)
+    from argosy.bench.results.console import progress_reporter
+    from argosy.bench.results.environment import environment_row
+    from argosy.bench.suite.suite import Suite, select_sections
+
+    if full and click.get_current_context().get_parameter_source("minutes") is ParameterSource.DEFAULT:
+        minutes = FULL_MINUTES
+    parameters = {"minutes": minutes, "full": full, "only": list(only), "seed": seed}
+    with progress_reporter() as progress:
+        bench_suite = Suite(output, minutes, seed, progress)
+        path = bench_suite.run(environment_row("suite", parameters), select_sections(only, full))
+    click.echo(path)
+    if bench_suite.interrupted:
+        sys.exit(EXIT_INTERRUPTED)
+
+
+@click.command(short_help="Rebuild the report from the results of a suite.")
+@click.argument("results", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.option(
+    "--output",
+    default="bench-report",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Write the report to this directory.",
+)
+def report(results: Path, output: Path) -> None:
+    """Rebuild the report from the results.json file of `argosy bench suite`, without measuring again."""
+    prepare_output_dir(output)
+    from argosy.bench.results.compare import read_results
+    from argosy.bench.suite import html
+
+    rows = read_results(results)
+    if not any("part" in row for row in rows):
+        raise click.ClickException(
+            f"{results} contains no suite results; pass a results.json from `argosy bench suite`"
+        )
+    click.echo(html.write_report(output, rows))

@@ -1,0 +1,7 @@
+"""Benchmarks of a cluster under faults, changes and overload.
+
+- `overload`: goodput at multiples of the sustainable load.
+- `events`: latency during a split, a replica move, a crash and a join.
+- `failover`: the write outage after a leader is killed.
+- `check`: consistency checks on real nodes.
+"""

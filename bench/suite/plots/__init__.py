@@ -1,0 +1,20 @@
+"""The report's plots. Each `plot_*` function turns result rows into a figure.
+
+A system has the same color in all plots, a bar shows a median, and a dot shows one run. No other package imports
+matplotlib at run time.
+"""
+
+from collections.abc import Callable, Sequence
+
+from matplotlib.figure import Figure
+
+from argosy.bench.results.statistics import ResultRow
+from argosy.bench.suite.plots import comparison, scaling, timeline
+
+PLOTS: dict[str, Callable[[Sequence[ResultRow]], Figure]] = {
+    "beside": comparison.plot_comparison,
+    "ycsb": comparison.plot_ycsb,
+    "scale": scaling.plot_scale,
+    "events": timeline.plot_events,
+    "embedded": comparison.plot_embedded,
+}

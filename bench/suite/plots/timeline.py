@@ -1,0 +1,40 @@
+"""Plots over the time of one run."""
+
+from collections.abc import Sequence
+
+from matplotlib.figure import Figure
+
+from argosy.bench.results.statistics import ResultRow
+from argosy.bench.suite.plots.style import DARK, MIDDLE, add_legend, new_figure, set_labels, use_plain_tick_labels
+
+EVENT_COLOURS = {"split": "#4c9f70", "move": "#d9822b", "kill": "#c23b22", "join": "#7a5195"}
+
+
+def plot_events(rows: Sequence[ResultRow]) -> Figure:
+    """Plot the latency per 100 ms interval, and mark the cluster events."""
+    figure, (axes,) = new_figure(1, 4.8)
+    overall = next(row for row in rows if row["operation"] == "events")
+    timeline = overall["timeline"]
+    times = [each["at"] for each in timeline]
+    for name, colour, width in (("max_us", "#b9c2c9", 1.0), ("p99_us", DARK, 1.2), ("p50_us", MIDDLE, 1.6)):
+        values = [max(each[name], 1) / 1000 for each in timeline]
+        axes.plot(times, values, color=colour, linewidth=width, label=name.removesuffix("_us"))
+    axes.set_yscale("log")
+    use_plain_tick_labels(axes)
+    top = max(each["max_us"] for each in timeline) / 1000
+    axes.set_ylim(top=top * 6)
+    for each in overall["events"]:
+        if each["name"] not in EVENT_COLOURS:
+            continue
+        colour = EVENT_COLOURS[each["name"]]
+        axes.axvspan(each["begin"], max(each["end"], each["begin"] + 0.05), color=colour, alpha=0.16, linewidth=0)
+        axes.axvline(each["begin"], color=colour, linewidth=1.2)
+        text = f"{each['name']}\n{each['end'] - each['begin']:.1f} s"
+        axes.annotate(text, (each["begin"], top * 5.4), (3, 0), textcoords="offset points", va="top", fontsize=9)
+    failed = [each["at"] for each in overall["failed"]]
+    if failed:
+        axes.plot(failed, [top * 1.2] * len(failed), "x", color=DARK, markersize=6, label="failed")
+    axes.set_xlim(0, times[-1] + 0.1)
+    set_labels(axes, "Latency per 100 ms interval, ms, log scale", "seconds (shaded: event in progress)")
+    add_legend(figure, axes)
+    return figure

@@ -1,0 +1,66 @@
+"""The description of a section of the suite, and the columns and helpers that sections share."""
+
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from argosy.bench.harness import etcd
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.statistics import ResultRow
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+# A batch holds rows that were measured together and are only meaningful together.
+RowBatches = Generator[Sequence[ResultRow], None, None]
+RUN_SECONDS = 2.0
+RUNS = 3
+
+THROUGHPUT_COLUMNS = {"per_second": "per second, median", "per_second_min": "min", "per_second_max": "max"}
+LATENCY_COLUMNS = {"p50_us": "p50 µs", "p99_us": "p99 µs"}
+CPU_COLUMNS = {"cpu_us_per_request_all": "CPU µs per request, all servers"}
+CLIENT_COLUMNS = {"generator_cpu_share": "client cores", "cores_of_others": "other cores"}
+LOAD_COLUMNS = {"connections": "connections", "inflight": "in flight per connection"}
+ID_COLUMNS = {"peer": "system", "ratio": "ratio", "operation": "operation"}
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """One section of the suite and its report. It is skipped if less than `estimated_seconds` remain.
+
+    `columns` maps row fields to table headings. `plot` is a key of `PLOTS` in `bench/suite/plots/__init__.py`. A
+    section with `full_only` runs only with `--full`, or if `--only` names it.
+    """
+
+    name: str
+    title: str
+    text: tuple[str, ...]
+    columns: dict[str, str]
+    estimated_seconds: float
+    run: Callable[[int, ProgressFn], RowBatches]
+    plot: str = ""
+    baselines: tuple[str, ...] = ()
+    full_only: bool = False
+
+    def missing_baselines(self) -> str:
+        """Return the comma-separated names of the section's baselines that are not installed."""
+        return ", ".join(each for each in self.baselines if each == "etcd" and etcd.missing_tools())
+
+    def draw(self, rows: Sequence[ResultRow]) -> "Figure | None":
+        """Return the section's plot, or None if it has no plot or no rows."""
+        from argosy.bench.suite import plots
+
+        return plots.PLOTS[self.plot](rows) if self.plot and rows else None
+
+
+def available_baseline() -> str | None:
+    """Return "etcd" if it is installed."""
+    return None if etcd.missing_tools() else "etcd"
+
+
+def single_row_batches(rows: Generator[ResultRow, None, None]) -> RowBatches:
+    """Yield each row as its own batch, for rows that are measured one after another."""
+    with closing(rows):
+        for row in rows:
+            yield [row]

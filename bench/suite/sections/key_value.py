@@ -1,0 +1,141 @@
+"""Sections on key-value requests and transactions."""
+
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.scenarios import bank, idle, kv, ycsb
+from argosy.bench.scenarios.coordination import run as coordination
+from argosy.bench.suite.section import (
+    CLIENT_COLUMNS,
+    CPU_COLUMNS,
+    ID_COLUMNS,
+    LATENCY_COLUMNS,
+    LOAD_COLUMNS,
+    RUN_SECONDS,
+    RUNS,
+    THROUGHPUT_COLUMNS,
+    RowBatches,
+    Section,
+    available_baseline,
+    single_row_batches,
+)
+
+KV_LOADS = (("put", 64, 1), ("put", 8, 32), ("get", 64, 1))  # (operation, connections, in flight each)
+IDLE_RANGES = 300
+
+
+def _run_kv(seed: int, progress: ProgressFn) -> RowBatches:
+    for operation, connections, inflight in KV_LOADS:
+        params = kv.KvParams(3, connections, inflight, 1, operation, RUN_SECONDS, RUNS, seed)
+        yield kv.run(params, available_baseline(), progress)
+
+
+def _run_bank(seed: int, progress: ProgressFn) -> RowBatches:
+    yield bank.run(bank.BankParams(seconds=RUN_SECONDS, runs=RUNS, seed=seed), available_baseline(), progress)
+
+
+def _run_coordination(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from coordination.run(coordination.CoordinationParams(seconds=1.0), available_baseline(), progress)
+
+
+def _run_ycsb(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from single_row_batches(
+        ycsb.run(ycsb.YcsbParams(tuple("ABCDEF"), seconds=RUN_SECONDS, runs=RUNS, seed=seed), progress)
+    )
+
+
+def _run_idle(seed: int, progress: ProgressFn) -> RowBatches:
+    yield idle.run(IDLE_RANGES, 5.0, progress)
+
+
+SECTIONS = (
+    Section(
+        "kv",
+        "Single reads and writes, compared with etcd",
+        (
+            "Three nodes hold one range with three replicas. Each put writes 100 bytes to one key and "
+            "returns when a majority has synced it to disk. Each get is linearizable, and its value is "
+            "verified. A three-member etcd cluster is measured in alternating runs, and each system is idle "
+            "while the other is measured. etcd's load generator (h2load) always uses the same key, which is "
+            "cheap for etcd. Argosy's requests are spread over 10,000 keys.",
+            "64 × 1 means 64 connections with one request in flight on each; 8 × 32 means 8 connections with 32 each.",
+        ),
+        ID_COLUMNS | LOAD_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
+        60.0,
+        _run_kv,
+        "beside",
+        baselines=("etcd",),
+    ),
+    Section(
+        "bank",
+        "Transactions over two ranges, compared with etcd on one key",
+        (
+            "64 clients transfer money between accounts. Each transfer is a strictly serializable "
+            "transaction that reads and writes two keys in two ranges, whose leaders are on different "
+            "nodes. At the end, the total balance is verified in the latest state and at several timestamps "
+            "during the run. etcd's transaction does less: it compares the value of one key and puts the "
+            "same key. The two systems are measured in alternating runs, with 64 clients each.",
+            "Argosy's client is a Python program with one connection. The table includes its CPU usage.",
+        ),
+        ID_COLUMNS
+        | {"clients": "clients", "connections": "connections"}
+        | THROUGHPUT_COLUMNS
+        | LATENCY_COLUMNS
+        | CPU_COLUMNS
+        | CLIENT_COLUMNS,
+        30.0,
+        _run_bank,
+        "beside",
+        baselines=("etcd",),
+    ),
+    Section(
+        "coordination",
+        "Watches, compare-and-set and locks, compared with etcd",
+        (
+            "One asyncio process sends the same loads to three nodes of each system, in alternating runs. It uses "
+            "Argosy's Python API, and a minimal gRPC client for etcd, which needs less CPU and does not decode events.",
+            "watch-latency is the time from sending a put until a watcher on another connection has its event. "
+            "watch-events counts the events that reach 100 watchers of one prefix on 8 connections, while 16 clients "
+            "write. In compare-and-set, 64 clients each update their own key. In lock, 8 connections take and release "
+            "one lock. idle-coordination is the CPU for 10,000 leases of 10 s that are kept alive, and 1,000 watches.",
+        ),
+        ID_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | {"cpu_share_per_node": "cores used, by node"},
+        80.0,
+        _run_coordination,
+        baselines=("etcd",),
+    ),
+    Section(
+        "ycsb",
+        "YCSB workloads A to F",
+        (
+            "The Yahoo! Cloud Serving Benchmark runs on three nodes with four ranges and 10,000 records of "
+            "1,000 bytes. One Python client uses 8 connections with 8 operations in flight on each. A: half "
+            "reads, half updates. B: 5% updates. C: reads only. D: reads of new records, 5% inserts. E: "
+            "scans of up to 100 records, 5% inserts. F: half reads, half read-modify-write transactions. "
+            "Records follow a zipfian distribution with YCSB's exponent of 0.99; in D, the newest record is "
+            "the most likely.",
+            "Every value read must have been written for its key, and scans must be sorted and complete. "
+            "All records are read back at the end. A scan in E returns 50 records on average.",
+        ),
+        ID_COLUMNS | {"mix": "mix"} | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
+        60.0,
+        _run_ycsb,
+        "ycsb",
+    ),
+    Section(
+        "idle",
+        "Idle ranges",
+        (
+            f"Three nodes hold {IDLE_RANGES} ranges and receive no requests. The table gives each node's CPU "
+            "usage, the memory per range, and the latency of the first write to an idle range.",
+        ),
+        {
+            "ranges": "ranges",
+            "cpu_share_per_node": "cores used, by node",
+            "bytes_per_range": "bytes per range, by node",
+            "first_write_ms": "first write, ms",
+            "ranges_woken": "ranges woken",
+            "woken_seconds": "seconds to write and read in all of them",
+        },
+        25.0,
+        _run_idle,
+    ),
+)

@@ -1,5 +1,7 @@
 """Tests of watches on a simulated cluster: single faults, limits, and the cost of idle and shared watches."""
 
+from dataclasses import astuple
+
 import pytest
 
 import argosy
@@ -11,7 +13,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.watch.client import KvWatch
-from argosy.txn.watch.limits import IDLE_SECONDS, POLL_ADDS_MAX, PROGRESS_SECONDS, WatchLimits
+from argosy.txn.watch.limits import IDLE_SECONDS, POLL_ADDS_MAX, PROGRESS_SECONDS, WatchCounters, WatchLimits
 from argosy.txn.watch.messages import ChangesRequest, PollResponse, PollWatches
 
 
@@ -25,8 +27,9 @@ def stores(cluster):
     return [node.store for node in cluster._ready_cluster.cluster.nodes if node.up]
 
 
-def total(cluster, counter):
-    return sum(getattr(store.hooks.services[PollWatches].counters, counter) for store in stores(cluster))
+def totals(cluster):
+    counters = [astuple(store.hooks.services[PollWatches].counters) for store in stores(cluster)]
+    return WatchCounters(*map(sum, zip(*counters, strict=True)))
 
 
 def set_limits(cluster, **limits):
@@ -73,7 +76,7 @@ def test_deeply_overlapping_spans_share_a_tracker(cluster):
     cluster.run_for(2)
     db.run(lambda tx: [tx.put(key, "x") for key in keys])
     assert [keys_of(watch.next_batch(1)) for watch in watches] == [keys[first:31] for first in range(31)]
-    assert total(cluster, "trackers") == WatchLimits().overlap + 1
+    assert totals(cluster).trackers == WatchLimits().overlap + 1
 
 
 def test_idle_watches_wake_no_group_and_are_freed(cluster):
@@ -86,16 +89,16 @@ def test_idle_watches_wake_no_group_and_are_freed(cluster):
     )
     watches = [db.watch(b"%03d" % number) for number in range(1_000)]
     cluster.run_for(5)
-    polls = total(cluster, "polls")
+    polls = totals(cluster).polls
     woken.clear()  # A request that first went to a follower made it look for its leader.
     cluster.run_for(PROGRESS_SECONDS + 5)
     assert woken <= {0}
-    assert total(cluster, "polls") - polls < 100
-    assert (total(cluster, "requests"), total(cluster, "trackers")) == (1_000, 1_000)
+    assert totals(cluster).polls - polls < 100
+    assert (totals(cluster).requests, totals(cluster).trackers) == (1_000, 1_000)
     for watch in watches:
         watch.close()
     cluster.run_for(2 * IDLE_SECONDS)
-    assert [total(cluster, name) for name in ("subscriptions", "requests", "trackers", "tracker_bytes")] == [0] * 4
+    assert astuple(totals(cluster))[:4] == (0, 0, 0, 0)
     assert all(replica.machine.mvcc.observer is None for replica in replicas if replica.group_id)
 
 
@@ -104,11 +107,11 @@ def test_watches_of_one_span_share_their_requests(cluster):
     watches = [db.watch(prefix="a") for _ in range(20)]
     db.put("a", "first")
     cluster.run_for(2)
-    sent = total(cluster, "changes_sent")
+    sent = totals(cluster).changes_sent
     for _ in range(10):
         db.put("a", "more")
     assert all(len([next(watch) for _ in range(11)]) == 11 for watch in watches)
-    assert total(cluster, "changes_sent") - sent == 10
+    assert totals(cluster).changes_sent - sent == 10
 
 
 def test_progress_keeps_an_idle_watch_above_the_safe_point(cluster):
@@ -138,7 +141,7 @@ def test_hot_key_and_large_transaction_pass_through_small_replies(cluster, limit
             batches = [watch.next_batch(5) for _ in range(31)]
     assert [batch.timestamp for batch in batches[:30]] == versions
     assert keys_of(batches[30]) == keys and batches[30].changes[20].previous == b"29"
-    assert bool(total(cluster, "history_scans")) == bool(limits)
+    assert bool(totals(cluster).history_scans) == bool(limits)
 
 
 def test_slow_consumer_buffers_little_and_misses_nothing(cluster):
@@ -146,7 +149,7 @@ def test_slow_consumer_buffers_little_and_misses_nothing(cluster):
     watch = KvWatch(db._core, b"", None, None, buffer_bytes=2_000)
     db.runner.run(watch.open())
     versions = [db.put("a", b"x" * 300) for _ in range(50)]
-    assert 2_000 <= watch.buffer.ready_bytes < 4_000 and total(cluster, "requests") == 0
+    assert 2_000 <= watch.buffer.ready_bytes < 4_000 and totals(cluster).requests == 0
     assert [db.runner.run(watch.next_batch(1)).timestamp for _ in versions] == versions
 
 
@@ -157,7 +160,7 @@ def test_watch_beyond_the_tracker_limit_waits_for_room(cluster):
     cluster.run_for(2)
     with db.watch("b") as second:
         db.put("b", "1")
-        assert second.next_batch(3) is None and total(cluster, "rejections")
+        assert second.next_batch(3) is None and totals(cluster).rejections
         first.close()
         assert keys_of(second.next_batch(5)) == [b"b"]
 

@@ -148,11 +148,15 @@ def test_forgotten_watch_is_closed(db):
         db.put("a", "1")
 
 
-def test_watch_on_a_shared_directory(tmp_path):
+def test_watch_on_a_shared_directory_outlives_its_owner(tmp_path):
     with argosy.open(tmp_path, shared=True) as owner, argosy.open(tmp_path, shared=True) as other:
         watch = other.watch("a")
         owner.put("a", "1")
         assert drain(watch) == [[(b"a", b"1")]]
+        owner.put("a", "2")
+        owner.close()
+        other.put("a", "3")
+        assert drain(watch) == [[(b"a", b"2")], [(b"a", b"3")]]
 
 
 @on_each_loop

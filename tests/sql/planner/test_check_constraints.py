@@ -120,9 +120,9 @@ def test_descriptor_with_checks_round_trips(table):
     assert [each.text for each in descriptor.checks][-1] == "(s LIKE 'a%' -- at the start\n)"
 
 
-def test_varchar_length_is_a_check_constraint(run):
+def test_varchar_length_fails_like_a_check_constraint(run):
     run('CREATE TABLE v (k INTEGER PRIMARY KEY, "a""b" VARCHAR(3) NOT NULL, c VARCHAR)')
     run("INSERT INTO v VALUES (1, 'äöü', 'abcd')")
     error = expect_error(run, 'UPDATE v SET "a""b" = \'abcd\'')
-    assert (error.state, error.hint) == ("23514", 'CHECK (length("a""b") <= 3)')
+    assert error.state == "23514" and 'too long for column a"b, which is VARCHAR(3)' in error.message
     assert expect_error(run, "CREATE TABLE w (k VARCHAR(MAX) PRIMARY KEY)").position == (1, 17)

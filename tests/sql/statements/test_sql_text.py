@@ -15,8 +15,8 @@ def test_show_create_table_returns_statements_that_recreate_the_table(connect):
     assert rows == [
         (
             "U",
-            'CREATE TABLE "U" ("k" INTEGER NOT NULL, "v" TEXT, PRIMARY KEY ("k"), CONSTRAINT "U_v_key" UNIQUE ("v"), '
-            'CONSTRAINT "U_v_check" CHECK (length("v") <= 3))',
+            'CREATE TABLE "U" ("k" INTEGER NOT NULL, "v" VARCHAR(3), PRIMARY KEY ("k"), '
+            'CONSTRAINT "U_v_key" UNIQUE ("v"))',
         ),
         ("U", 'CREATE INDEX "i" ON "U" ("v", "k")'),
     ]

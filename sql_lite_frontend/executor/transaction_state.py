@@ -28,6 +28,7 @@ class SessionState:
 
     counters: Counters
     settings: dict[str, str] = field(default_factory=dict)
+    progress: Callable[[int, int | None], None] = field(default_factory=lambda: lambda done, total: None)
     current_values: dict[int, int] = field(default_factory=dict)
     last_value: int | None = None
     last_row_id: int = 0
@@ -141,6 +142,11 @@ class TransactionState:
         if name == "transaction_read_only":
             return "on" if self.read_only else "off"
         return self.modes.settings.get(name, self.session.setting(name))
+
+    @property
+    def enforces_foreign_keys(self) -> bool:
+        """Whether the connection has foreign keys turned on."""
+        return self.setting("foreign_keys") == "on" and self.setting("session_replication_role").lower() != "replica"
 
     def set_local(self, name: str, value: str) -> None:
         """Change a setting until the transaction ends."""

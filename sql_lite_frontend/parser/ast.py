@@ -297,13 +297,17 @@ class Default:
 
 @dataclass(frozen=True, slots=True)
 class OnConflict:
-    """An ON CONFLICT clause. `target` and `constraint` may be empty, and `assignments` is None for DO NOTHING."""
+    """An ON CONFLICT clause. `target` and `constraint` may be empty, and `assignments` is None for DO NOTHING.
 
-    target: tuple[Column, ...]
+    `target` holds columns and expressions, and `predicate` is the WHERE that selects a partial index.
+    """
+
+    target: tuple[Any, ...]
     assignments: tuple[tuple[Column, Any], ...] | None
     where: Any | None
     location: int = -1
     constraint: str = ""
+    predicate: Any | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -452,32 +456,6 @@ class DropSequence:
 
 
 @dataclass(frozen=True, slots=True)
-class DropTable:
-    """A DROP TABLE statement."""
-
-    table: TableName
-    if_exists: bool
-
-
-@dataclass(frozen=True, slots=True)
-class CreateIndex:
-    """A CREATE INDEX statement."""
-
-    table: TableName
-    index: IndexDef
-    if_not_exists: bool
-
-
-@dataclass(frozen=True, slots=True)
-class DropIndex:
-    """A DROP INDEX statement."""
-
-    name: str
-    if_exists: bool
-    location: int = -1
-
-
-@dataclass(frozen=True, slots=True)
 class Explain:
     """An EXPLAIN statement. With `analyze`, the inner statement is also executed."""
 
@@ -487,7 +465,7 @@ class Explain:
 
 @dataclass(frozen=True, slots=True)
 class Show:
-    """A SHOW statement. `subject` is `tables`, `create table`, `nodes` or `ranges`; `table` restricts it to one."""
+    """A SHOW statement. `subject` holds its words, such as `tables` or `create table`; `table` restricts it."""
 
     subject: str
     table: TableName | None = None

@@ -6,7 +6,7 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
-from argosy.sql.parser.ddl import key_column
+from argosy.sql.parser.ddl import StoredExpressionParser
 from argosy.sql.parser.expression import check_args, exp, location_of, parse_identifier, parse_table_name, unsupported
 from argosy.sql.parser.select import QueryParser
 
@@ -91,18 +91,23 @@ def _column_list(parsed: Any) -> tuple[ast.Column, ...]:
 
 
 def _on_conflict(query_parser: QueryParser, parsed: Any) -> ast.OnConflict:
-    target = tuple(key_column(each, "ON CONFLICT") for each in parsed.args.get("conflict_keys") or ())
+    keys = (each.this if isinstance(each, exp.Ordered) else each for each in parsed.args.get("conflict_keys") or ())
+    key_parser = StoredExpressionParser("a conflict target")
+    target = tuple(map(key_parser.parse, keys))
+    predicate = key_parser.parse_optional(parsed.args.get("index_predicate"))
     action, location = parsed.args.get("action"), location_of(parsed)
     constraint = parse_identifier(parsed.args["constraint"]) if parsed.args.get("constraint") else ""
     if action is None:
         raise SqlError("42601", "ON CONFLICT requires DO NOTHING or DO UPDATE", location)
     if action.name == "DO NOTHING":
-        check_args(parsed, "ON CONFLICT DO NOTHING", "action", "conflict_keys", "constraint")
-        return ast.OnConflict(target, None, None, location, constraint)
-    check_args(parsed, "ON CONFLICT", "action", "conflict_keys", "constraint", "expressions", "where")
+        check_args(parsed, "ON CONFLICT DO NOTHING", "action", "conflict_keys", "index_predicate", "constraint")
+        return ast.OnConflict(target, None, None, location, constraint, predicate)
+    check_args(
+        parsed, "ON CONFLICT", "action", "conflict_keys", "index_predicate", "constraint", "expressions", "where"
+    )
     assignments = _assignments(query_parser, parsed.expressions)
     where = query_parser.expressions.parse_optional(parsed.args.get("where"))
-    return ast.OnConflict(target, assignments, where, location, constraint)
+    return ast.OnConflict(target, assignments, where, location, constraint, predicate)
 
 
 def _assignments(query_parser: QueryParser, parsed: Any) -> tuple[Assignment, ...]:

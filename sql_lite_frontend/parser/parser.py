@@ -14,6 +14,7 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from difflib import get_close_matches
+from functools import partial
 from itertools import islice, pairwise
 from typing import Any
 
@@ -21,7 +22,6 @@ from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HI
 from argosy.sql.base.lexical import unterminated
 from argosy.sql.base.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
 from argosy.sql.parser import ast
-from argosy.sql.parser.ddl import parse_create, parse_drop
 from argosy.sql.parser.dialect import quoting
 from argosy.sql.parser.dialect.grammar import OPERATOR_TOKENS, ExpressionGrammar
 from argosy.sql.parser.dml import parse_delete, parse_insert, parse_update, standard_insert
@@ -29,6 +29,8 @@ from argosy.sql.parser.expression import (
     node_name,
     unsupported,
 )
+from argosy.sql.parser.schema.show import parse_show
+from argosy.sql.parser.schema.statements import SCHEMA_KEYWORDS, parse_schema_change
 from argosy.sql.parser.select import QueryParser
 from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.control import CONTROL_KEYWORDS, parse_control
@@ -143,7 +145,7 @@ _ENDS_OPERAND = {
     *(TokenType.COMMA, TokenType.R_PAREN, TokenType.SEMICOLON, TokenType.JOIN, TokenType.INNER, TokenType.CROSS),
     *(TokenType.FROM, TokenType.WHERE, TokenType.GROUP_BY, TokenType.HAVING, TokenType.ORDER_BY),
 }
-_STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "WITH", "VALUES", "REPLACE", "(")
+_STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", *SCHEMA_KEYWORDS, "WITH", "VALUES", "REPLACE", "(")
 # The parsers that read tokens directly, by the first word of a statement. Each returns None for another's statement.
 _TOKEN_PARSERS: dict[str, tuple[Callable[[TokenReader], Any], ...]] = {
     **dict.fromkeys(CONTROL_KEYWORDS, (parse_control,)),
@@ -151,13 +153,12 @@ _TOKEN_PARSERS: dict[str, tuple[Callable[[TokenReader], Any], ...]] = {
     "ALTER": (parse_sequence_statement,),
     "DROP": (parse_sequence_statement,),
 }
-_SHOW_SUBJECTS = ("TABLES", "NODES", "RANGES")
 
 
 def parse(text: str) -> ast.ParsedStatement:
     """Parse a text that contains one statement. Raises SqlError with the position in the text."""
     try:
-        tokens = _tokenize(text)
+        tokens = tokenize(text)
         while tokens and tokens[-1].token_type is TokenType.SEMICOLON:
             tokens.pop()
         for token, following in pairwise([*tokens, _END]):
@@ -178,7 +179,7 @@ def parse(text: str) -> ast.ParsedStatement:
 def strip_comments(text: str) -> str:
     """Return the tokens of `text`, with a space for whatever separates two of them. Raises SqlError."""
     parts, end = [], 0
-    for token in _tokenize(text):
+    for token in tokenize(text):
         parts.append(" " * (token.start > end) + text[token.start : token.end + 1])
         end = token.end + 1
     return "".join(parts)
@@ -189,7 +190,8 @@ def _syntax_text(token: Token) -> str:
     return "" if token.token_type in _QUOTED_TOKENS else token.text.upper()
 
 
-def _tokenize(text: str) -> list[Token]:
+def tokenize(text: str) -> list[Token]:
+    """Return the tokens of a text that is within the limits. Raises SqlError."""
     check_text(text)
     try:
         tokens: list[Token] = quoting.tokenize(text, _dialect.tokenize)
@@ -216,6 +218,8 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     for parse_tokens in _TOKEN_PARSERS.get(words[0], ()):
         if statement := parse_tokens(TokenReader(text, tokens, _parse_prefix)):
             return statement
+    if words[0] in SCHEMA_KEYWORDS:
+        return parse_schema_change(TokenReader(text, tokens, _parse_prefix), partial(_convert_statement, query_parser))
     tokens, overriding = standard_insert(tokens, words)
     if words[0] == "EXPLAIN":
         analyze = words[1:2] == ("ANALYZE",)
@@ -226,7 +230,7 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     if words[0] == "INSERT" and words[3:5] == ("AS", "("):  # sqlglot would ignore the AS.
         raise SqlError("42601", "expected an alias after AS", tokens[3].start)
     if words[0] == "SHOW":
-        return _parse_show(tokens, words)
+        return parse_show(TokenReader(text, tokens, _parse_prefix))
     if words[0] not in _STATEMENT_KEYWORDS:
         suggestions = get_close_matches(words[0], _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
         raise SqlError(
@@ -271,27 +275,6 @@ def _parse_errors(text: str) -> Iterator[None]:
         raise SqlError("42601", "statement could not be parsed") from error
 
 
-def _parse_show(tokens: list[Token], words: tuple[str, ...]) -> ast.Show:
-    if words[1:2] == ("CREATE",):
-        if len(words) != 4 or words[2] != "TABLE":
-            raise SqlError("42601", "expected SHOW CREATE TABLE name", tokens[-1].start)
-        return ast.Show("create table", _shown_table(tokens[3]))
-    if len(words) == 1 or words[1] not in _SHOW_SUBJECTS:
-        message = "only SHOW TABLES, SHOW CREATE TABLE, SHOW NODES and SHOW RANGES are supported"
-        raise SqlError("0A000", message, tokens[-1].start)
-    subject, rest = words[1].lower(), words[2:]
-    if not rest:
-        return ast.Show(subject)
-    if subject != "ranges" or len(rest) != 3 or rest[:2] != ("FROM", "TABLE"):
-        raise SqlError("42601", "expected SHOW TABLES, SHOW NODES or SHOW RANGES [FROM TABLE name]", tokens[2].start)
-    return ast.Show(subject, _shown_table(tokens[4]))
-
-
-def _shown_table(token: Token) -> ast.TableName:
-    name = token.text if token.token_type is TokenType.IDENTIFIER else token.text.lower()
-    return ast.TableName(name, name, token.start)
-
-
 def _syntax_error(error: ParseError, text: str) -> SqlError:
     details = error.errors[0] if error.errors else {}
     description = str(details.get("description") or error).split(" for <class")[0].split(" but got ")[0].rstrip(".")
@@ -314,7 +297,7 @@ def _convert_statement(query_parser: QueryParser, parsed: Any) -> Any:
 
 
 def _convert_non_query(query_parser: QueryParser, parsed: Any) -> Any:
-    """Convert an INSERT, UPDATE, DELETE, CREATE or DROP statement."""
+    """Convert an INSERT, UPDATE or DELETE statement."""
     match parsed:
         case exp.Insert():
             return parse_insert(query_parser, parsed)
@@ -322,8 +305,4 @@ def _convert_non_query(query_parser: QueryParser, parsed: Any) -> Any:
             return parse_update(query_parser, parsed)
         case exp.Delete():
             return parse_delete(query_parser, parsed)
-        case exp.Create():
-            return parse_create(parsed)
-        case exp.Drop():
-            return parse_drop(parsed)
     raise unsupported(parsed, node_name(parsed))

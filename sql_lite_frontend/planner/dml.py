@@ -29,6 +29,7 @@ from argosy.sql.planner.insert_rows import InsertRows
 from argosy.sql.planner.query.from_clause import FromPlanner, table_scan
 from argosy.sql.planner.query.outputs import expand_stars, output_names
 from argosy.sql.planner.stored.defaults import bind_default
+from argosy.sql.planner.stored.indexes import inferred_indexes
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext, QueryPlan
 from argosy.sql.storage.catalog import Index, Table
 
@@ -193,13 +194,15 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
             on_conflict.location,
             f"name the key, as in ON CONFLICT ({table.column_names(table.primary_key)}) DO UPDATE",
         )
-    positions = {column_position(table, each) for each in on_conflict.target}
-    indexes = tuple(each for each in table.readable_indexes if each.unique and set(each.columns) == positions)
+    for each in on_conflict.target:
+        if isinstance(each, ast.Column):
+            column_position(table, each)
+    indexes = inferred_indexes(table, on_conflict.target, on_conflict.predicate)
     if not indexes:
-        keys = dict.fromkeys(each.columns for each in table.unique_indexes if each.is_plain)
-        message = (
-            f"({table.column_names(sorted(positions))}) is not the primary key or a unique index of table {table.name}"
-        )
-        hint = "use one of: " + ", ".join(f"({table.column_names(each)})" for each in keys)
+        keys = dict.fromkeys(table.key_names(each) for each in table.unique_indexes if not each.predicate)
+        names = ", ".join(each.name if isinstance(each, ast.Column) else "an expression" for each in on_conflict.target)
+        message = f"({names}) is not the primary key or a unique index of table {table.name}"
+        hint = "use one of: " + ", ".join(f"({each})" for each in keys)
+        hint += "; a partial index also needs its WHERE" * any(each.predicate for each in table.unique_indexes)
         raise SqlError("42P10", message, on_conflict.target[0].location, hint[:200])
     return indexes

@@ -10,6 +10,7 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, SQL_TYPES, check_parameter
+from argosy.sql.executor.bulk_insert import LOAD_BATCH_ROWS
 from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.parser.parameters import Parameters, ParameterSpec
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
@@ -44,6 +45,12 @@ def batch_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> l
     if not mixed:
         return [ParameterBatch(tuple(map(_type_info, python_types)), param_rows)] if param_rows else []
     return list(_split_by_type(param_rows, python_types, mixed))
+
+
+def group_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> list[list[ParameterBatch]]:
+    """Validate any number of rows, and split them into groups that each fit the write buffer of a statement."""
+    remaining = iter(rows)
+    return list(iter(lambda: batch_parameters(param_spec, islice(remaining, LOAD_BATCH_ROWS)), []))
 
 
 def _split_by_type(

@@ -9,6 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.base.values import SQL_TYPES
 from argosy.sql.executor.builder import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
+from argosy.sql.executor.bulk_insert import bulk_insert, is_bulk_insert
 from argosy.sql.executor.generation.calls import SessionCalls
 from argosy.sql.executor.operators import ExecutionContext, MemoryTracker
 from argosy.sql.executor.scan import InMemoryScan
@@ -19,11 +20,15 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.planner.stored.views import expand_views, load_views
 from argosy.sql.session.executemany import ParameterBatch
+from argosy.sql.session.loading import respect_fence
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
-from argosy.sql.storage.catalog import Schema, SchemaCache
+from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.key_encoding import VERSION_BYTES
+from argosy.sql.storage.unpublished.transaction import as_loading
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete
 Plans = list[tuple[Executable, WriteExecutor]]
@@ -55,6 +60,13 @@ def execute_planned(
             first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
             column_types=compiled.column_types,
         )
+    if compiled.writer is not None and len(schema.version or b"") > VERSION_BYTES:
+        yield from respect_fence(schema, compiled.prepared.root.table.name, engine, state)
+    if compiled.writer is not None and (loading := as_loading(transaction)):
+        yield from loading.checkpoint()
+        if is_bulk_insert(compiled.prepared.root, state, loading):
+            written = yield from state.atomically(bulk_insert(compiled, params, schema, state))
+            return Result((), written.count, None, None, (), written.last_row_id)
     if compiled.prepared.uses_session:
         return (yield from SessionCalls(schema, state).run(partial(_run_to_end, compiled, params, schema, state)))
     return (yield from _run(compiled, params, schema, state))
@@ -93,11 +105,12 @@ def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, s
 
 
 def execute_batches(
-    parsed: CachedStatement, batches: Sequence[ParameterBatch], schemas: SchemaCache, state: TransactionState
+    parsed: CachedStatement, batches: Sequence[ParameterBatch], engine: EngineResources, state: TransactionState
 ) -> Coro[int]:
     """Execute a write for all parameter rows. A plain INSERT ... VALUES is executed as one bulk insert."""
     transaction = state.transaction
-    schema = yield from schemas.current(transaction)
+    schema = yield from engine.schemas.current(transaction)
+    yield from respect_fence(schema, parsed.statement.table.name, engine, state)
     plans: Plans = []
     for batch in batches:
         cache_key = (parsed.text, batch.param_types)
@@ -119,6 +132,26 @@ def execute_batches(
     if plans[0][0].prepared.uses_session:
         return (yield from SessionCalls(schema, state).run(run))
     return (yield from (run() if plans[0][0].bulk_rows else state.atomically(run())))
+
+
+def execute_batch_groups(
+    parsed: CachedStatement,
+    groups: Sequence[Sequence[ParameterBatch]],
+    engine: EngineResources,
+    state: TransactionState,
+) -> Coro[int]:
+    """Execute a write for all groups of parameter rows or for none, and let unpublished storage spill in between."""
+    loading = as_loading(state.transaction)
+    assert loading is not None, "only a transaction with unpublished storage takes parameter rows in groups"
+
+    def execute_all() -> Coro[int]:
+        count = 0
+        for batches in groups:
+            yield from loading.checkpoint()
+            count += yield from execute_batches(parsed, batches, engine, state)
+        return count
+
+    return state.atomically(execute_all())
 
 
 def _insert_all(plans: Plans, batches: Sequence[ParameterBatch], schema: Schema, state: TransactionState) -> Coro[int]:
@@ -165,6 +198,9 @@ def prepare_statement(
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
     tables = yield from load_tables(statement, schema, state.transaction)
+    if None in tables.values() and (views := (yield from load_views(statement, schema, state.transaction))):
+        statement = expand_views(statement, views)
+        tables = yield from load_tables(statement, schema, state.transaction)
     try:
         prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
         if (yield from _is_outdated(prepared, state)):  # Only planning shows which sizes matter.

@@ -14,6 +14,7 @@ from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.counters import Counters
 from argosy.sql.storage.table_sizes import TableSizes
+from argosy.sql.storage.unpublished.transaction import LoadLimits
 from argosy.txn.client.database import KvDatabase
 
 
@@ -32,6 +33,8 @@ class EngineResources:
         self.workspace = Workspace()
         self.table_sizes = TableSizes(self.now)
         self.rng = router.rng
+        self.ended_leases: list[bytes] = []  # unpublished storage that may have to be reclaimed
+        self.load_limits = LoadLimits()
         self.sources = SYSTEM_SOURCES
         self._statement_cache = StatementCache()
 

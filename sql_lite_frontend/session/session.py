@@ -5,6 +5,7 @@ I/O return coroutines, which the caller runs.
 """
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
@@ -16,8 +17,9 @@ from argosy.sql.executor.references.enforcement import run_deferred_checks
 from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
-from argosy.sql.session.executemany import batch_parameters
-from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batches, execute_planned
+from argosy.sql.session.executemany import batch_parameters, group_parameters
+from argosy.sql.session.loading import delete_all_rows, deletes_all_rows, may_create_storage, reclaim, run_alone
+from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batch_groups, execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.utility import execute_utility
@@ -26,6 +28,7 @@ from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_KEY
+from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, ArgosyError, Unavailable
 
@@ -58,7 +61,20 @@ class Session:
         self.state: TransactionState | None = None  # It is set whenever `transaction` is.
         self.session_state = SessionState(engine.counters)
         self.failed = False
-        self.progress: ProgressCallback = _ignore_progress
+
+    @property
+    def progress(self) -> ProgressCallback:
+        """The function that long statements report to."""
+        return self.session_state.progress
+
+    @progress.setter
+    def progress(self, callback: ProgressCallback) -> None:
+        self.session_state.progress = callback
+
+    @property
+    def engine(self) -> SqlEngine:
+        """The engine that the session belongs to."""
+        return self._engine
 
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Parse a statement and return the coroutine that executes it. Raises SqlError.
@@ -79,10 +95,10 @@ class Session:
             statement.statement if isinstance(statement, ast.Explain) and statement.analyze else statement
         )
         writes = not isinstance(executed_statement, READ_ONLY_STATEMENTS)
-        return translate_errors(
-            self._run_in_transaction(lambda state: self._execute_statement(parsed, params, state), writes),
-            text,
-        )
+        body = partial(self._execute_statement, parsed, params)
+        if self.state is None and writes and may_create_storage(statement):
+            return translate_errors(run_alone(body, self._run_in_transaction, self._engine, self.progress), text)
+        return translate_errors(self._run_in_transaction(body, writes), text)
 
     def execute_nowait(self, text: str, parameters: Parameters, send_nowait: Callable[[Send], Any]) -> Result | None:
         """Execute a point query outside a transaction, if `send_nowait` can answer it without waiting.
@@ -120,12 +136,18 @@ class Session:
             if returning := parsed.statement.returning:
                 message = "RETURNING is not supported in executemany"
                 raise SqlError("0A000", message, returning[0].expression.location)
-            batches = batch_parameters(parsed.param_spec, rows)
+            if self._is_loading(parsed.statement):
+                groups = group_parameters(parsed.param_spec, rows)
+                body = partial(execute_batch_groups, parsed, groups, self._engine)
+            else:
+                body = partial(execute_batches, parsed, batch_parameters(parsed.param_spec, rows), self._engine)
         except SqlError as error:
             raise error.with_text(text) from None
-        return translate_errors(
-            self._run_in_transaction(lambda state: execute_batches(parsed, batches, self._engine.schemas, state)), text
-        )
+        return translate_errors(self._run_in_transaction(body), text)
+
+    def _is_loading(self, statement: Any) -> bool:
+        """Return whether the statement is an INSERT in a transaction that may have created or emptied its table."""
+        return isinstance(statement, ast.Insert) and self.state is not None and bool(as_loading(self.state.transaction))
 
     def end_if_read_only(self) -> bool:
         """Commit the open transaction if it is read-only, and return whether it was committed.
@@ -140,8 +162,8 @@ class Session:
 
     def rollback(self) -> None:
         """Roll back the open transaction, if there is one. This sends no request."""
-        if self.transaction is not None:
-            self.transaction.rollback()
+        if self.state is not None:
+            self.state.transaction.rollback()
         self.transaction, self.state, self.failed = None, None, False
 
     def begin(self) -> None:
@@ -201,6 +223,7 @@ class Session:
             raise SqlError("25P01", f"cannot {action.upper()}: no transaction is open")
         if action == "rollback":
             self.rollback()
+            yield from reclaim(self._engine, self.progress)
         else:
             yield from self._commit(state)
         if statement.chain:
@@ -231,6 +254,7 @@ class Session:
             yield from state.transaction.commit()
         finally:
             state.transaction.rollback()
+        yield from reclaim(self._engine, self.progress)
         yield from self._after_commit(state.pending)
 
     def _run_deferred_checks(self, state: TransactionState) -> Coro[None]:
@@ -311,14 +335,18 @@ class Session:
     def _execute_statement(
         self, parsed: CachedStatement, params: tuple[Any, ...], state: TransactionState
     ) -> Coro[Result]:
+        if deletes_all_rows(parsed.statement):
+            return self._delete_all_rows(parsed, params, state)
         if isinstance(parsed.statement, PLANNED_STATEMENTS):
             return execute_planned(parsed, params, self._engine, state)
         # A schema change writes key by key, and any of them may exceed the transaction's limit.
         return state.atomically(execute_utility(parsed, params, self._engine, state))
 
-
-def _ignore_progress(_: int, __: int | None) -> None:
-    """Ignore a progress report."""
+    def _delete_all_rows(
+        self, parsed: CachedStatement, params: tuple[Any, ...], state: TransactionState
+    ) -> Coro[Result]:
+        count = yield from delete_all_rows(parsed.statement.table, state, self._engine)
+        return (yield from execute_planned(parsed, params, self._engine, state)) if count is None else Result((), count)
 
 
 assert issubclass(SqlError, ArgosyError), "code that catches ArgosyError must also catch SqlError"

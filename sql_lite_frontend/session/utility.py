@@ -11,16 +11,14 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
+from argosy.sql.session.schema_changes import change_schema
 from argosy.sql.statements.definition.foreign_keys import set_constraints
-from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
-from argosy.sql.statements.definition.table import create_table
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
-from argosy.sql.statements.index import create_index, drop_index
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
-from argosy.sql.statements.table import drop_table
 from argosy.sql.storage.catalog import Schema
 
 TEXT = TypeInfo(Type.TEXT)
@@ -49,30 +47,7 @@ def execute_utility(
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)
             return Result(())
-    yield from _change_schema(parsed.statement, schema, engine, state)
-    return Result(())
-
-
-def _change_schema(statement: Any, schema: Schema, engine: EngineResources, state: TransactionState) -> Coro[None]:
-    transaction = state.transaction
-    match statement:
-        case ast.CreateTable():
-            yield from create_table(statement, state, engine.rng)
-        case ast.CreateSequence():
-            yield from create_sequence(statement, state, engine.rng)
-        case ast.AlterSequence():
-            yield from alter_sequence(statement, state, engine.rng)
-        case ast.DropSequence():
-            yield from drop_sequences(statement, state, engine.rng)
-        case ast.DropTable():
-            yield from drop_table(statement, schema, transaction, engine.rng)
-            state.schedule(needs_cleanup=True)
-        case ast.CreateIndex():
-            backfill = yield from create_index(statement, schema, transaction, engine.rng, state.autocommit)
-            state.schedule(backfill=backfill)
-        case ast.DropIndex():
-            yield from drop_index(statement, schema, transaction, engine.rng)
-            state.schedule(needs_cleanup=True)
+    return Result((), (yield from change_schema(parsed, params, schema_context(state, engine))))
 
 
 def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources) -> Coro[list[str]]:

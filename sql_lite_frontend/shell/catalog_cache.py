@@ -1,4 +1,4 @@
-"""A cache of all table descriptors, for completion and for the commands that describe tables."""
+"""A cache of all descriptors, for completion and for the commands that describe tables."""
 
 from collections.abc import Callable
 from typing import Any
@@ -7,7 +7,8 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.session.session import SqlEngine
-from argosy.sql.storage.catalog import Table, all_tables
+from argosy.sql.statements.reflection.objects import Catalog, read_catalog
+from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -17,7 +18,7 @@ REFRESH_TIMEOUT_SECONDS = 1.0  # Short, because `refresh` only serves completion
 
 
 class CatalogCache:
-    """All tables by name, reloaded when the catalog version changes.
+    """All tables, views and sequences, reloaded when the catalog version changes.
 
     `_version` is the catalog version of `tables`. A version is never reused, so equal versions mean equal catalogs.
     """
@@ -27,7 +28,12 @@ class CatalogCache:
         self._engine = engine
         self._run = run
         self._version: bytes | None = b"unknown"
-        self.tables: dict[str, Table] = {}
+        self._catalog = Catalog()
+
+    @property
+    def tables(self) -> dict[str, Table]:
+        """The tables by name, as last loaded."""
+        return self._catalog.tables
 
     def refresh(self) -> None:
         """Try to update the cache. If the cluster does not respond quickly, keep the old tables."""
@@ -38,13 +44,16 @@ class CatalogCache:
         except ArgosyError:
             pass
 
-    def current_tables(self, transaction: KvTransaction | None) -> dict[str, Table]:
-        """Return the tables as `transaction` sees them, or as a new one does if it is None. Raises `ArgosyError`."""
+    def current(self, transaction: KvTransaction | None) -> Catalog:
+        """Return all objects as `transaction` sees them, or as a new one does if it is None. Raises `ArgosyError`."""
         self._run(self._reload(transaction or self._engine.database.begin()))
-        return self.tables
+        return self._catalog
+
+    def current_tables(self, transaction: KvTransaction | None) -> dict[str, Table]:
+        """Return the tables of `current`."""
+        return self.current(transaction).tables
 
     def _reload(self, transaction: KvTransaction) -> Coro[None]:
         version = yield from transaction.get(VERSION_KEY)
         if version != self._version:
-            tables = yield from all_tables(transaction)
-            self.tables, self._version = {each.name: each for each in tables}, version
+            self._catalog, self._version = (yield from read_catalog(transaction)), version

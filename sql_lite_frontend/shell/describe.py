@@ -13,8 +13,10 @@ from argosy.sql.planner.dml import column_default
 from argosy.sql.shell.console.arguments import find_table, parse_name, parse_name_list, split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_value
-from argosy.sql.statements.sql_text import create_statements, format_type
-from argosy.sql.storage.catalog import Column, Table
+from argosy.sql.statements.reflection.definitions import foreign_key_text, object_statements, script_names
+from argosy.sql.statements.reflection.objects import Catalog
+from argosy.sql.statements.sql_text import format_type
+from argosy.sql.storage.catalog import Column, Index, Sequence, Table
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
@@ -23,46 +25,90 @@ COLUMN_HEADERS = ("column", "type", "null", "default", "key")
 CHECK_HEADERS = ("check", "condition")
 NON_FUNCTION_FORMS = ("||", "->>", "in", "case")  # Special forms that are not written as function calls.
 INDEX_HEADERS = ("table", "index", "columns", "unique", "state")
+SEQUENCE_HEADERS = ("sequence", "start", "increment", "minimum", "maximum", "cycle")
 
 
 def describe(shell: "Shell", argument: str) -> None:
-    """Show a table's columns, indexes and constraints, or list all tables if there is no argument."""
+    """Describe a table, a view or a sequence, or list all tables if there is no argument."""
     if not argument:
         list_tables(shell, "")
         return
-    table_name = parse_name(argument)
-    table = find_table(shell.catalog.current_tables(shell.session.transaction), table_name)
-    shell.show(COLUMN_HEADERS, iter([[_column_row(table, position) for position in range(len(table.columns))]]))
+    name, catalog = parse_name(argument), shell.catalog.current(shell.session.transaction)
+    if name in catalog.sequences:
+        shell.show(SEQUENCE_HEADERS, iter([[_sequence_row(catalog.sequences[name])]]))
+    elif view := catalog.views.get(name):
+        shell.show(COLUMN_HEADERS[:2], iter([[(each.name, format_type(each)) for each in view.columns]]))
+        shell.show(("query",), iter([[(view.text,)]]))
+        _show_comments(shell, (view, *view.columns))
+    else:
+        _describe_table(shell, find_table(catalog.tables, name), catalog)
+
+
+def _describe_table(shell: "Shell", table: Table, catalog: Catalog) -> None:
+    shell.show(COLUMN_HEADERS, iter([[_column_row(table, position) for position in range(len(table.visible_columns))]]))
     if table.indexes:
-        shell.show(INDEX_HEADERS[1:], iter([[row[1:] for row in _index_rows(table)[1:]]]))
+        shell.show(INDEX_HEADERS[1:], iter([[_index_row(table, each)[1:] for each in table.indexes]]))
     if table.checks:
-        shell.show(CHECK_HEADERS, iter([[(each.name, each.text) for each in table.checks]]))
+        rows = [(each.name, each.text + " NOT VALID" * (not each.validated)) for each in table.checks]
+        shell.show(CHECK_HEADERS, iter([rows]))
+    references: list[tuple[Any, ...]] = [
+        (key.name, child.name, foreign_key_text(child, key) + " NOT VALID" * (not key.validated))
+        for child in catalog.tables.values()
+        for key in child.foreign_keys
+        if table.name in (child.name, key.parent)
+    ]
+    if references:
+        shell.show(("foreign key", "table", "definition"), iter([references]))
+    _show_comments(shell, (table, *table.columns, *table.indexes, *table.checks, *table.foreign_keys))
+
+
+def _show_comments(shell: "Shell", objects: tuple[Any, ...]) -> None:
+    if rows := [(each.name, each.comment) for each in objects if each.comment]:
+        shell.show(("name", "comment"), iter([rows]))
+
+
+def list_views(shell: "Shell", _: str) -> None:
+    """List all views."""
+    views = shell.catalog.current(shell.session.transaction).views.values()
+    shell.show(
+        ("view", "columns", "reads"),
+        iter([[(each.name, len(each.columns), ", ".join(each.dependencies)) for each in views]]),
+    )
+
+
+def list_sequences(shell: "Shell", _: str) -> None:
+    """List all sequences."""
+    sequences = shell.catalog.current(shell.session.transaction).sequences.values()
+    shell.show(SEQUENCE_HEADERS, iter([list(map(_sequence_row, sequences))]))
+
+
+def _sequence_row(sequence: Sequence) -> tuple[Any, ...]:
+    return sequence.name, sequence.start, sequence.increment, sequence.minimum, sequence.maximum, sequence.cycle
 
 
 def list_tables(shell: "Shell", _: str) -> None:
     """List all tables."""
     tables = shell.catalog.current_tables(shell.session.transaction).values()
-    rows: list[tuple[Any, ...]] = [
-        (each.name, len(each.columns), each.column_names(each.primary_key)) for each in tables
-    ]
+    rows: list[tuple[Any, ...]] = [(each.name, len(each.visible_columns), _key_names(each)) for each in tables]
     shell.show(("table", "columns", "primary key"), iter([rows]))
 
 
 def list_table_names(shell: "Shell", argument: str) -> None:
-    """List the names of the tables that match a LIKE pattern, ignoring case. `*` also stands for any text."""
+    """List the names of the tables and views that match a LIKE pattern, ignoring case. `*` also stands for any text."""
     pattern, rest = split_word(argument)
     if rest:
         raise ShellError(".tables takes one pattern", "put a pattern that contains spaces in quotes")
-    tables = shell.catalog.current_tables(shell.session.transaction)
-    shell.show(("table",), iter([[(each,) for each in tables if ilike(each, pattern.replace("*", "%") or "%")]]))
+    catalog = shell.catalog.current(shell.session.transaction)
+    names = sorted((*catalog.tables, *catalog.views))
+    shell.show(("table",), iter([[(each,) for each in names if ilike(each, pattern.replace("*", "%") or "%")]]))
 
 
 def show_schema(shell: "Shell", argument: str) -> None:
-    """Print the statements that create the named tables, or all tables, and their indexes."""
-    names = parse_name_list(argument)
-    tables = shell.catalog.current_tables(shell.session.transaction)
-    selected = [find_table(tables, each) for each in names or tables]
-    shell.screen.show_script(f"{each};\n" for table in selected for each in create_statements(table, multiline=True))
+    """Print the statements that create the named objects, or all of them."""
+    catalog = shell.catalog.current(shell.session.transaction)
+    names = [(catalog.find(each) or find_table(catalog.tables, each)).name for each in parse_name_list(argument)]
+    ordered = script_names(names or catalog.names, catalog)
+    shell.screen.show_script(f"{each};\n" for name in ordered for each in object_statements(name, catalog, True))
 
 
 def list_databases(shell: "Shell", _: str) -> None:
@@ -102,11 +148,20 @@ def list_functions(shell: "Shell", _: str) -> None:
 
 
 def _index_rows(table: Table) -> list[tuple[Any, ...]]:
-    rows: list[tuple[Any, ...]] = [(table.name, "primary key", table.column_names(table.primary_key), True, "ready")]
-    for each in table.indexes:
-        state = "building" if each.building else "ready"
-        rows.append((table.name, each.name, table.column_names(each.columns), each.unique, state))
-    return rows
+    key = [(table.name, "primary key", _key_names(table), True, "ready")] * (not table.has_hidden_key)
+    return [*key, *(_index_row(table, each) for each in table.indexes)]
+
+
+def _index_row(table: Table, index: Index) -> tuple[Any, ...]:
+    keys = (
+        table.key_column(index, each).name + " DESC" * (at in index.descending) for at, each in enumerate(index.columns)
+    )
+    columns = ", ".join(keys) + (index.predicate and f" WHERE {index.predicate}")
+    return table.name, index.name, columns, index.unique, "building" if index.building else "ready"
+
+
+def _key_names(table: Table) -> str:
+    return "" if table.has_hidden_key else table.column_names(table.primary_key)
 
 
 def _column_row(table: Table, position: int) -> tuple[Any, ...]:
@@ -116,5 +171,9 @@ def _column_row(table: Table, position: int) -> tuple[Any, ...]:
 
 
 def _format_default(column: Column) -> str:
+    if column.identity or column.generated:
+        return f"generated {column.identity or 'always'} as {column.generated or 'identity'}"
+    if column.autoincrement or column.default_text:
+        return column.default_text or "autoincrement"
     value = column_default(column).value
     return "" if value is None else f"'{value}'" if isinstance(value, str) else format_value(value)

@@ -211,6 +211,8 @@ COMMANDS: dict[str, MetaCommand] = {
     ".schema": MetaCommand("[TABLE …]", "show the CREATE statements of tables", describe.show_schema),
     ".dump": MetaCommand("[TABLE …]", "write tables and their rows as a SQL script", _dump),
     "\\di": MetaCommand("", "list the indexes", describe.list_indexes),
+    "\\dv": MetaCommand("", "list the views", describe.list_views),
+    "\\ds": MetaCommand("", "list the sequences", describe.list_sequences),
     "\\df": MetaCommand("", "list the functions", describe.list_functions),
     ".import": MetaCommand(importer.USAGE, "load a file into a table", _import),
     ".export": MetaCommand(exporter.USAGE, "write a table or a query's result to a file", _export),

@@ -1,4 +1,4 @@
-"""CREATE INDEX and DROP INDEX. An index on a populated table is built online, in batches.
+"""CREATE INDEX. Outside a transaction, an index on a populated table is built online, in batches.
 
 The first transaction publishes the index as `building` and writes the entries of the first batch of rows. If it is
 retried after a conflict, it writes no entries. Each later transaction backfills the next batch, and the last one marks
@@ -28,18 +28,20 @@ from dataclasses import dataclass, replace
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
-from argosy.sql.parser import ast
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.index_definition import choose_index_name, describe_index
+from argosy.sql.statements.schema.storage import add_built_index, duplicate_key_error, unique_entries
 from argosy.sql.statements.table import (
     ProgressCallback,
-    add_index,
     purge_dropped,
 )
-from argosy.sql.storage.catalog import Index, Schema, SchemaCache, Table
+from argosy.sql.storage.catalog import Index, SchemaCache, Table
 from argosy.sql.storage.catalog_writes import Rng, mark_dropped, put_table, unregister_index
-from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
+from argosy.sql.storage.index_entries import IndexEncoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.database import KvDatabase
@@ -69,58 +71,37 @@ class BackfillBatch:
     resume_key: bytes | None
 
 
-def create_index(
-    statement: ast.CreateIndex, schema: Schema, transaction: KvTransaction, rng: Rng, autocommit: bool
-) -> Coro[Backfill | None]:
-    """Execute CREATE INDEX, and return the backfill to run after the commit, or None if there is none.
-
-    `autocommit` is true if the statement has its own transaction. Raises 42P01, 42P07, 25001 and others.
-    """
-    name = statement.table.name
-    table = yield from schema.table(transaction, name)
-    if table is None:
-        raise SqlError("42P01", f"table {name} does not exist", statement.table.location, UNKNOWN_TABLE_HINT)
-    existing = yield from schema.index(transaction, statement.index.name)
-    if existing is not None and existing[0].id == table.id and _can_resume(table, existing[1], statement.index):
-        index, has_more = existing[1], True
-    elif existing is not None and statement.if_not_exists:
-        return None
+def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
+    """Execute CREATE INDEX, and schedule the backfill if it needs one. Raises 42P01, 42P07, 23505 and others."""
+    transaction, table = context.transaction, (yield from context.table(statement.table))
+    index, autocommit = describe_index(table, statement), context.state.autocommit
+    existing = (yield from context.schema.index(transaction, index.name)) if index.name else None
+    if existing is not None and existing[0].id == table.id and _can_resume(existing[1], index):
+        if not autocommit:
+            message = f"cannot resume the build of index {index.name} inside a transaction"
+            raise SqlError("25001", message, statement.location, "run CREATE INDEX outside BEGIN, or with autocommit")
+        context.state.schedule(backfill=Backfill(index.name, table.id, existing[1].id))
+        return
+    if existing is not None and statement.if_not_exists:
+        return
+    index = replace(index, name=(yield from choose_index_name(context, table, index, statement.location)))
+    if not autocommit:
+        context.save(table, (yield from add_built_index(context, table, index)))
+        return
+    table = replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1)
+    # A retry only publishes the index. `run_backfill` finds a batch size that avoids conflicts.
+    if transaction.priority != transaction.start_ts:
+        batch = BackfillBatch({}, 0, table.prefix)
     else:
-        new_table = yield from add_index(table, statement.index, transaction)
-        index = new_table.indexes[-1]
-        # This is a retry, so only publish the index. `run_backfill` finds a batch size that avoids conflicts.
-        if autocommit and transaction.priority != transaction.start_ts:
-            batch = BackfillBatch({}, 0, new_table.prefix)
-        else:
-            batch = yield from _read_batch(new_table, index, transaction, BACKFILL_BATCH_ROWS, autocommit)
-        has_more = batch.resume_key is not None
-        if autocommit or not has_more:
-            _write_batch(batch, new_table, index, transaction, rng)
-    if has_more and not autocommit:
-        message = f"cannot build an index inside a transaction: table {name} has more than {BACKFILL_BATCH_ROWS} rows"
-        raise SqlError("25001", message, statement.index.location, "run CREATE INDEX outside BEGIN, or with autocommit")
-    return Backfill(index.name, table.id, index.id) if has_more else None
+        batch = yield from _read_batch(table, index, transaction, BACKFILL_BATCH_ROWS)
+    _write_batch(batch, table, index, transaction, context.rng)
+    if batch.resume_key is not None:
+        context.state.schedule(backfill=Backfill(index.name, table.id, index.id))
 
 
-def _can_resume(table: Table, index: Index, definition: ast.IndexDef) -> bool:
-    """Return whether `index` is an unfinished build of `definition`."""
-    names = [table.columns[position].name for position in index.columns]
-    return index.building and index.unique is definition.unique and names == [each.name for each in definition.columns]
-
-
-def drop_index(statement: ast.DropIndex, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
-    """Execute DROP INDEX. Raises 42704 if the index does not exist."""
-    existing = yield from schema.index(transaction, statement.name)
-    if existing is None:
-        if statement.if_exists:
-            return
-        raise SqlError(
-            "42704",
-            f"index {statement.name} does not exist",
-            statement.location,
-            "use DROP INDEX IF EXISTS to ignore a missing index",
-        )
-    _drop_index(*existing, transaction, rng)
+def _can_resume(existing: Index, wanted: Index) -> bool:
+    """Return whether `existing` is an unfinished build of `wanted`."""
+    return replace(wanted, id=existing.id, building=True, constraint=existing.constraint) == existing
 
 
 def _drop_index(table: Table, index: Index, transaction: KvTransaction, rng: Rng) -> None:
@@ -134,8 +115,8 @@ def run_backfill(
 ) -> Coro[None]:
     """Backfill an index to the end. `progress` receives the rows done and, in the last call, the total.
 
-    Raises 23505 or 54000 if a row cannot be indexed, in which case the index is dropped. Raises 42704 if another
-    session dropped the index, and 55000 if the build was interrupted.
+    Raises 23505 or another error if a row cannot be indexed, in which case the index is dropped. Raises 42704 if
+    another session dropped the index, and 55000 if the build was interrupted.
     """
     try:
         yield from _backfill_batches(backfill, database, schemas, rng, progress)
@@ -181,7 +162,7 @@ def _backfill_batches(
         try:
             rows_done, has_more = yield from database.run(step)
         except SqlError as error:
-            if error.state in ("23505", "54000"):  # A row cannot be indexed, so the build could never finish.
+            if error.state != "42704":  # A row cannot be indexed, so the build could never finish.
                 yield from database.run(remove)
                 yield from purge_dropped(database, progress)
             raise
@@ -189,34 +170,22 @@ def _backfill_batches(
         progress(rows_done, None if has_more else rows_done)
 
 
-def _read_batch(
-    table: Table, index: Index, transaction: KvTransaction, limit: int, autocommit: bool = True
-) -> Coro[BackfillBatch]:
-    """Compute the entries of up to `limit` more rows. With `autocommit`, read only one page. Raises 23505 or 54000."""
-    encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index)
-    decode_rows = compile_decoder(table.layout, table_fields(table), None)
+def _read_batch(table: Table, index: Index, transaction: KvTransaction, limit: int) -> Coro[BackfillBatch]:
+    """Compute the entries of the next page of up to `limit` rows. Raises 23505, or the error of an expression."""
+    encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index, index.source_columns)
+    fields = table_fields(table)
+    decode_rows = compile_decoder(table.layout, [fields[each] for each in index.source_columns], None)
     stored = yield from transaction.get(backfill_key(table.storage_id, index.id))
-    resume_key: bytes | None
-    rows_done, resume_key = (0, table.prefix) if stored is None else decode_plain(stored)
-    new_entries: dict[bytes, bytes | None] = {}
-    while resume_key is not None and limit:
-        page = yield from transaction.scan_page(resume_key, prefix_end(table.prefix), limit)
-        for values in entry_values(decode_rows(page.rows, ())):
-            key = encoder.key(values)
-            if key in new_entries:
-                raise _duplicate_key_error(table, index, encoder.value(values))
-            new_entries[key] = encoder.value(values)
-        rows_done, limit, resume_key = rows_done + len(page.rows), limit - len(page.rows), page.resume_key
-        if autocommit:
-            break
+    rows_done, start = (0, table.prefix) if stored is None else decode_plain(stored)
+    page = yield from transaction.scan_page(start, prefix_end(table.prefix), limit)
+    new_entries = unique_entries(table, encoder, entry_values(decode_rows(page.rows, ())))
     if index.unique:
         existing = yield from transaction.get_many(new_entries)
         for new_value, stored_value in zip(new_entries.values(), existing, strict=True):
-            if (
-                stored_value is not None and stored_value != new_value
-            ):  # An existing entry of the same row has identical bytes.
-                raise _duplicate_key_error(table, index, stored_value)
-    return BackfillBatch(new_entries, rows_done, resume_key)
+            # An existing entry of the same row has identical bytes.
+            if stored_value is not None and stored_value != new_value:
+                raise duplicate_key_error(table, index, stored_value)
+    return BackfillBatch(new_entries, rows_done + len(page.rows), page.resume_key)
 
 
 def _write_batch(batch: BackfillBatch, table: Table, index: Index, transaction: KvTransaction, rng: Rng) -> None:
@@ -231,12 +200,4 @@ def _write_batch(batch: BackfillBatch, table: Table, index: Index, transaction: 
     updated = replace(index, building=batch.resume_key is not None)
     put_table(
         replace(table, indexes=tuple(updated if each is index else each for each in table.indexes)), transaction, rng
-    )
-
-
-def _duplicate_key_error(table: Table, index: Index, entry: bytes) -> SqlError:
-    return SqlError(
-        "23505",
-        f"cannot create unique index {index.name}: table {table.name} has duplicate key "
-        f"{format_stored_key(table, index, entry)}",
     )

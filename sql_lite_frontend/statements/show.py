@@ -12,7 +12,9 @@ from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
-from argosy.sql.statements.sql_text import create_statements
+from argosy.sql.statements.reflection.definitions import object_statements
+from argosy.sql.statements.reflection.documents import catalog_row
+from argosy.sql.statements.reflection.objects import Catalog, read_catalog
 from argosy.sql.storage.catalog import Schema, Table, all_tables
 from argosy.sql.storage.key_encoding import prefix_end, table_prefix
 from argosy.txn.client.transaction import KvTransaction
@@ -24,6 +26,9 @@ RANGES_PAGE_SIZE = 256
 TEXT, NUMBER = TypeInfo(Type.TEXT, False), TypeInfo(Type.INTEGER, False)
 SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
     "tables": {"table": TEXT},
+    "views": {"view": TEXT},
+    "sequences": {"sequence": TEXT},
+    "catalog": {"kind": TEXT, "name": TEXT, "description": TEXT},
     "create table": {"table": TEXT, "statement": TEXT},
     "nodes": {
         "node": NUMBER,
@@ -56,23 +61,32 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
     if statement.subject == "nodes":
         reply = yield from _request(router, ListNodes())
         return [_node_row(each) for each in reply.nodes]
+    if statement.subject != "ranges":
+        return _catalog_rows(statement, (yield from read_catalog(transaction)))
     table = None
     if statement.table is not None:
         table = yield from schema.table(transaction, statement.table.name)
         if table is None:
             message = f"table {statement.table.name} does not exist"
             raise SqlError("42P01", message, statement.table.location, UNKNOWN_TABLE_HINT)
-        if statement.subject == "create table":
-            return [(table.name, each) for each in create_statements(table)]
     tables = yield from all_tables(transaction)
-    if statement.subject == "tables":
-        return [(each.name,) for each in tables]
     start, end = MIN_KEY, MAX_KEY
     if table is not None:
         start, end = SQL_SPACE + table_prefix(table.storage_id), SQL_SPACE + prefix_end(table_prefix(table.storage_id))
     ranges = yield from _list_ranges(router, start, end)
     names = [pair for table in tables for pair in _prefix_names(table)]
     return [_range_row(each, names) for each in ranges]
+
+
+def _catalog_rows(statement: ast.Show, catalog: Catalog) -> Rows:
+    named = statement.table
+    if statement.subject == "catalog":
+        return [catalog_row(each, catalog) for each in catalog.names if named is None or each == named.name]
+    if named is None:
+        return [(each,) for each in getattr(catalog, statement.subject)]
+    if catalog.find(named.name) is None:
+        raise SqlError("42P01", f"table {named.name} does not exist", named.location, UNKNOWN_TABLE_HINT)
+    return [(named.name, each) for each in object_statements(named.name, catalog)]
 
 
 def _request(router: Router, message: Any) -> Coro[Any]:

@@ -1,4 +1,4 @@
-"""DROP TABLE, and the catalog updates that CREATE TABLE shares with the index statements.
+"""The purge of dropped data, and helpers for the keys of a table.
 
 Each schema change writes a new, unique catalog version (see sql_lite_frontend/storage/catalog.py). A dropped table is
 unreachable as soon as the change commits, and its rows are purged afterwards in batches. A marker in the catalog
@@ -12,13 +12,11 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import INDEXES_MAX
 from argosy.sql.parser import ast
-from argosy.sql.storage.catalog import Index, Schema, Table
-from argosy.sql.storage.catalog_writes import Rng, delete_table, mark_dropped
+from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import (
     DROPPED_PREFIX,
     index_key,
     prefix_end,
-    table_prefix,
 )
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -28,23 +26,6 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 PURGE_BATCH_ROWS = 2_000
 
 ProgressCallback = Callable[[int, int | None], None]
-
-
-def drop_table(statement: ast.DropTable, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
-    """Execute DROP TABLE. Raises 42P01 if the table does not exist."""
-    name = statement.table.name
-    table = yield from schema.table(transaction, name)
-    if table is None:
-        if statement.if_exists:
-            return
-        raise SqlError(
-            "42P01",
-            f"table {name} does not exist",
-            statement.table.location,
-            "use DROP TABLE IF EXISTS to ignore a missing table",
-        )
-    delete_table(table, transaction, rng)
-    mark_dropped(table_prefix(table.storage_id), transaction)
 
 
 def add_index(

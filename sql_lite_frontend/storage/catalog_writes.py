@@ -11,12 +11,16 @@ from argosy.sql.storage.key_encoding import (
     backfill_key,
     dropped_key,
     index_key,
+    lease_key,
+    new_version,
     reference_key,
     sequence_key,
     table_key,
     view_key,
 )
+from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
 FIRST_TABLE_ID = 16  # Lower ids are reserved for the catalog.
 ID_BYTES = 8
@@ -25,10 +29,24 @@ Rng = Callable[[], float]
 
 
 def allocate_id(transaction: KvTransaction) -> Coro[int]:
-    """Return an unused id for a table, a view or a sequence."""
+    """Return an id for a table, its storage, a view or a sequence. `transaction` must be a `LoadingTransaction`.
+
+    The id is taken in a transaction of its own, so a rollback does not free it. Keys that an uncommitted transaction
+    has stored under it can therefore never be mistaken for those of another object.
+    """
+    loading = as_loading(transaction)
+    assert loading is not None, "only a schema change can allocate an id"
+    try:
+        return (yield from loading.database.run(_next_id))
+    except OutcomeUnknown as error:
+        raise Unavailable("the cluster did not respond while an id was allocated; the schema is unchanged") from error
+
+
+def _next_id(transaction: KvTransaction) -> Coro[int]:
     stored = yield from transaction.get(NEXT_ID_KEY)
     new_id = FIRST_TABLE_ID if stored is None else int.from_bytes(stored, "big")
     transaction.put(NEXT_ID_KEY, (new_id + 1).to_bytes(ID_BYTES, "big"))
+    transaction.delete(lease_key(b""))  # A full disk accepts a catalog change only along with a delete.
     return new_id
 
 
@@ -77,10 +95,5 @@ def mark_dropped(prefix: bytes, transaction: KvTransaction) -> None:
 
 
 def bump_catalog_version(transaction: KvTransaction, rng: Rng) -> None:
-    """Write a new catalog version of 64 random bits.
-
-    Unlike a counter, a random version is not reused after a rollback, so descriptors and plans cached under a
-    rolled-back change are never mistaken for those of a later one.
-    """
-    value = int(rng() * 2**32) << 32 | int(rng() * 2**32)
-    transaction.put(VERSION_KEY, value.to_bytes(ID_BYTES, "big"))
+    """Write a new catalog version."""
+    transaction.put(VERSION_KEY, new_version(rng))

@@ -84,6 +84,7 @@ class Index:
     - `descending` holds the offsets in `columns` that were declared DESC. Entries are stored in ascending order anyway.
     - `predicate` is the source text of a partial index's condition.
     - `inputs` holds the positions of the columns that the expressions and the predicate use.
+    - `included` holds the positions of the columns of INCLUDE, which `suffix_columns` lists after the primary key.
     """
 
     id: int
@@ -97,6 +98,7 @@ class Index:
     expressions: tuple[IndexExpression, ...] = ()
     predicate: str = ""
     inputs: tuple[int, ...] = ()
+    included: tuple[int, ...] = ()
     dialect: str = ""
     comment: str = ""
 
@@ -197,6 +199,7 @@ class Table:
     next_column_id: int = 1
     past_layouts: tuple[PastLayout, ...] = ()
     primary_key_name: str = ""
+    primary_key_comment: str = ""
     foreign_keys: tuple[ForeignKey, ...] = ()
     comment: str = ""
 
@@ -319,22 +322,17 @@ class Reference(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Dependency:
-    """A table or view that a view reads, with the names of the columns that it uses."""
-
-    name: str
-    columns: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
 class View:
-    """A view descriptor. `text` is the source text of its query, and `columns` describes the query's result."""
+    """A view descriptor. `text` is the source text of its query, and `columns` describes the query's result.
+
+    `dependencies` holds the names of the tables and views that the text names.
+    """
 
     id: int
     name: str
     text: str
     columns: tuple[Column, ...]
-    dependencies: tuple[Dependency, ...] = ()
+    dependencies: tuple[str, ...] = ()
     dialect: str = ""
     comment: str = ""
 

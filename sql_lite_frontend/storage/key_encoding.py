@@ -14,8 +14,9 @@ collide with keys of the key-value API.
     0, 6, name                                 a view descriptor
     0, 7, name                                 a sequence descriptor
     0, 8, parent name, child name              the name of a table with a foreign key that references the parent
-    0, 9, storage id                           the lease of a transaction on storage that it has not published yet
+    0, 9, prefix                               the lease of a transaction on storage that it has not published yet
     0, 10, counter id                          the counter of a sequence
+    0, 20                                      the heartbeat of the schema change that has raised the fence
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span. Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded text
@@ -119,14 +120,31 @@ def index_prefix(table_id: int, index_id: int) -> bytes:
     return encode_integer(table_id) + encode_integer(index_id)
 
 
+def index_prefix_of(key: bytes) -> bytes:
+    """Return the `index_prefix` that a key starts with."""
+    storage_end = key[0] - INTEGER_ZERO + 1
+    return key[: storage_end + key[storage_end] - INTEGER_ZERO + 1]
+
+
 def prefix_end(prefix: bytes) -> bytes:
     """Return the exclusive end of the span of keys that start with `prefix`, which must consist of whole values."""
     return prefix + MAX_BYTE
 
 
 VERSION_KEY = index_prefix(CATALOG_TABLE_ID, 0)
+VERSION_BYTES = 8  # A longer catalog version is a fence (sql_lite_frontend/storage/unpublished/fence.py).
+FENCE_HEARTBEAT_KEY = index_prefix(CATALOG_TABLE_ID, 20)
 NEXT_ID_KEY = index_prefix(CATALOG_TABLE_ID, 1)
 TABLES_PREFIX = index_prefix(CATALOG_TABLE_ID, 2)
+
+
+def new_version(rng: Callable[[], float]) -> bytes:
+    """Return a new catalog version of 64 random bits.
+
+    Unlike a counter, a random version is not reused after a rollback, so descriptors and plans cached under a
+    rolled-back change are never mistaken for those of a later one.
+    """
+    return (int(rng() * 2**32) << 32 | int(rng() * 2**32)).to_bytes(VERSION_BYTES, "big")
 
 
 def table_key(name: str) -> bytes:
@@ -145,6 +163,14 @@ def table_prefix(table_id: int) -> bytes:
 def dropped_key(prefix: bytes) -> bytes:
     """Return the key of the marker that records a pending purge of `prefix`."""
     return DROPPED_PREFIX + encode_value(prefix)
+
+
+LEASES_PREFIX = index_prefix(CATALOG_TABLE_ID, 9)
+
+
+def lease_key(prefix: bytes) -> bytes:
+    """Return the key of the lease on the unpublished storage with `prefix`."""
+    return LEASES_PREFIX + encode_value(prefix)
 
 
 INDEXES_PREFIX = index_prefix(CATALOG_TABLE_ID, 4)

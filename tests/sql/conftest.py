@@ -8,6 +8,7 @@ from hypothesis import HealthCheck, settings
 import argosy
 from argosy import dbapi
 from argosy.sql.executor.scan import SpanScan
+from argosy.sql.statements.sql_text import quote_identifier
 from tests.sql.support.sync_session import open_session
 
 BATCH_LIMITS = (
@@ -44,8 +45,9 @@ def module_session(tmp_path_factory):
 def run(module_session):
     """Yield a session on a database without tables."""
     session = module_session.new_session()
-    for (name,) in session("SHOW TABLES"):
-        session(f'DROP TABLE "{name}"')
+    for kind in ("TABLE", "VIEW", "SEQUENCE"):
+        for (name,) in session(f"SHOW {kind}S"):
+            session(f"DROP {kind} IF EXISTS {quote_identifier(name)} CASCADE")
     yield session
     if session.session.transaction is not None:
         session("ROLLBACK")

@@ -104,7 +104,7 @@ class SafePointTracker:
             yield from self._worker.collect(expired[0].timestamp, expired[0][3:], partial(self._checkpoint, gc_pass))
         ):
             gc_pass.expired = []
-            yield Spawn(self._dropped_tables.resume())
+            yield Spawn(self._dropped_tables.resume(expired[0].timestamp))
         if not retained or retained[-1].time + seconds / SAMPLES_PER_RETENTION <= now:
             ts = yield from self._router.get_timestamps()
             retained += [] if ts is None else [GcSample(self._wall_clock(), ts)]

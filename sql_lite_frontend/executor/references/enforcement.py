@@ -37,7 +37,7 @@ class Check(NamedTuple):
 
 def enforces_foreign_keys(state: TransactionState) -> bool:
     """Return whether the connection has foreign keys turned on."""
-    return state.setting("foreign_keys") == "on" and state.setting("session_replication_role").lower() != "replica"
+    return state.enforces_foreign_keys
 
 
 def is_deferred(key: ForeignKey, state: TransactionState) -> bool:

@@ -4,9 +4,10 @@ The text never qualifies a column, so it can be bound to the fields of a table u
 """
 
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
-from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.expression.nodes import Expression, Field, split_conjuncts
 from argosy.sql.planner.binder import to_client_type
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
@@ -30,6 +31,24 @@ def key_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, 
     computed = bind_index_expressions(index, fields)
     return tuple(
         fields[each] if each < FIRST_EXPRESSION else computed[each - FIRST_EXPRESSION] for each in index.entry_columns
+    )
+
+
+def inferred_indexes(table: Table, target: Sequence[Any], where: Any | None) -> tuple[Index, ...]:
+    """Return the unique indexes on exactly the columns and expressions of a conflict target.
+
+    A partial index qualifies only if `where` includes all terms of its predicate.
+    """
+    fields = table_fields(table, table.name)
+    binder = row_binder(fields)
+    wanted = {to_client_type(binder.bind(each)) for each in target}
+    terms = set(split_conjuncts(None if where is None else binder.bind_condition(where)))
+    return tuple(
+        each
+        for each in table.unique_indexes
+        if not each.building
+        and set(key_expressions(each, fields)[: len(each.columns)]) == wanted
+        and terms.issuperset(split_conjuncts(bind_index_predicate(each, fields)))
     )
 
 

@@ -4,7 +4,7 @@ The last line is written only after the last row. The splitter fails a script th
 interrupted or cut short cannot be loaded unnoticed.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -14,10 +14,12 @@ from argosy.sql.shell.console.arguments import find_table, parse_name_list
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import DUMP_END, DUMP_START
-from argosy.sql.shell.dump.statements import definition_statements, insert_statements, staging_table_name
+from argosy.sql.shell.dump.outline import Outline, outline_dump
+from argosy.sql.shell.dump.statements import dumped_columns, insert_statements, staging_table_name
 from argosy.sql.shell.transfer.context import TransferContext
+from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.statements.sql_text import quote_identifier
-from argosy.sql.storage.catalog import Table, all_tables
+from argosy.sql.storage.catalog import Table
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError
 
@@ -28,13 +30,12 @@ def dump_tables(context: TransferContext, argument: str) -> None:
     """Run `.dump`. An unknown table or a definition that cannot be dumped raises `ShellError` before any output."""
     names, screen = parse_name_list(argument), context.screen
     with _snapshot(context.session) as transaction, lazy_progress(screen, "dumping") as progress:
-        tables = {each.name: each for each in context.run(translate_errors(all_tables(transaction)))}
-        definitions: dict[Table, Sequence[str]] = {}
-        for name in dict.fromkeys(names or tables):
-            table = find_table(tables, name)
-            definitions[table], warnings = definition_statements(table)
-            for warning in warnings:
-                screen.warn(warning)
+        catalog = context.run(translate_errors(read_catalog(transaction)))
+        names = list(dict.fromkeys((catalog.find(each) or find_table(catalog.tables, each)).name for each in names))
+        counters = context.session.session_state.counters
+        outline = context.run(translate_errors(outline_dump(names or catalog.names, catalog, counters)))
+        for warning in outline.warnings:
+            screen.warn(warning)
         count = 0
 
         def on_rows(rows: int) -> None:
@@ -43,7 +44,7 @@ def dump_tables(context: TransferContext, argument: str) -> None:
             if not screen.shows_on_terminal:  # A bar would be drawn over the rows.
                 progress(count, None)
 
-        screen.show_script(_script(context, definitions, staging_table_name(tables), on_rows))
+        screen.show_script(_script(context, outline, staging_table_name(catalog.names), on_rows))
 
 
 @contextmanager
@@ -64,26 +65,32 @@ def _snapshot(session: Session) -> Iterator[KvTransaction]:
 
 def _script(
     context: TransferContext,
-    definitions: Mapping[Table, Sequence[str]],
+    outline: Outline,
     staging_table: str,
     on_rows: Callable[[int], None],
 ) -> Iterator[str]:
     """Yield the text of the dump, in whole lines."""
     yield f"{DUMP_START}\n"
+    yield _paragraph(outline.first)
     try:
-        for table, statements in definitions.items():
-            yield "\n" + "".join(f"{each};\n" for each in statements)
+        for table, statements in outline.tables:
+            yield _paragraph(statements)
             for statement in insert_statements(table, _rows(context, table, on_rows), staging_table):
                 context.raise_if_cancelled()
                 yield f"{statement};\n"
     except ArgosyError:
         yield INCOMPLETE_LINE
         raise
-    yield f"\n{DUMP_END}\n"
+    yield f"{_paragraph(outline.last)}\n{DUMP_END}\n"
+
+
+def _paragraph(statements: Sequence[str]) -> str:
+    return "\n" * bool(statements) + "".join(f"{each};\n" for each in statements)
 
 
 def _rows(context: TransferContext, table: Table, on_rows: Callable[[int], None]) -> Iterator[tuple[Any, ...]]:
-    result = context.run(context.session.execute(f"SELECT * FROM {quote_identifier(table.name)}"))
+    names = ", ".join(quote_identifier(each.name) for each in dumped_columns(table))
+    result = context.run(context.session.execute(f"SELECT {names} FROM {quote_identifier(table.name)}"))
     for rows in context.batches(result):
         yield from rows
         on_rows(len(rows))

@@ -13,8 +13,8 @@ from argosy.sql.base.values import SQL_TYPES
 from argosy.sql.parser.parser import parse, strip_comments
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.splitter import DUMP_START, Statement, is_complete, read_lines, split_statements
-from argosy.sql.statements.sql_text import create_statements, format_literal, quote_identifier
-from argosy.sql.storage.catalog import Table
+from argosy.sql.statements.sql_text import format_literal, quote_identifier
+from argosy.sql.storage.catalog import Column, Table
 
 # With the longest keys in the largest number of indexes, this many rows write 3.3 MB of keys. The limit is 5 MiB.
 INSERT_ROWS_MAX = 250
@@ -26,11 +26,8 @@ INLINE_BYTES_MAX = 2_000
 STAGING_TABLE = "argosy_dump_long_row"
 
 
-def definition_statements(table: Table) -> tuple[list[str], list[str]]:
-    """Return the statements that create a table, and warnings about what they leave out.
-
-    Raises `ShellError` if the statements could not be loaded.
-    """
+def loadable_table(table: Table) -> tuple[Table, list[str]]:
+    """Return the table as a dump can create it, and warnings about what that leaves out."""
     # A unique index that is still being built may have duplicates, which would stop the load.
     warnings = [
         f"index {each.name} is not dumped, because it is not built yet" for each in table.indexes if each.building
@@ -45,15 +42,29 @@ def definition_statements(table: Table) -> tuple[list[str], list[str]]:
             checks.append(replace(check, text=strip_comments(check.text)))
             warnings.append(f"constraint {check.name} is dumped without its comments, which a script cannot contain")
     indexes = tuple(each for each in table.indexes if not each.building)
-    statements = create_statements(replace(table, indexes=indexes, checks=tuple(checks)), multiline=True)
+    return replace(table, indexes=indexes, checks=tuple(checks)), warnings
+
+
+def require_loadable(statements: list[str], subject: str) -> list[str]:
+    """Return the statements that define `subject`. Raises `ShellError` if they could not be loaded."""
     hint = "name the other tables after .dump, and copy the rows of this one with .export"
     try:
         parse(f"{DUMP_START}\n\n{statements[0]}")  # A script's statement includes the comments before it.
     except SqlError as error:
-        raise ShellError(f"the definition of table {table.name} cannot be dumped: {error.message}", hint) from None
+        raise ShellError(f"the definition of {subject} cannot be dumped: {error.message}", hint) from None
     if not all(map(_is_one_statement, statements)):
-        raise ShellError(f"the definition of table {table.name} cannot be written as a script", hint)
-    return statements, warnings
+        raise ShellError(f"the definition of {subject} cannot be written as a script", hint)
+    return statements
+
+
+def dumped_columns(table: Table) -> list[Column]:
+    """Return the columns whose values a dump holds."""
+    return [each for each in table.visible_columns if not each.generated]
+
+
+def _insert_into(table: Table) -> str:
+    overriding = " OVERRIDING SYSTEM VALUE" * any(each.identity == "always" for each in table.columns)
+    return f"INSERT INTO {quote_identifier(table.name)}{overriding}"
 
 
 def _is_one_statement(text: str) -> bool:
@@ -73,7 +84,7 @@ def staging_table_name(taken: Container[str]) -> str:
 
 def insert_statements(table: Table, rows: Iterable[Sequence[Any]], staging_table: str) -> Iterator[str]:
     """Yield the statements that insert the rows, with one row per line."""
-    head = f"INSERT INTO {quote_identifier(table.name)} VALUES\n"
+    head = f"{_insert_into(table)} VALUES\n"
     rows_max = min(INSERT_ROWS_MAX, INSERT_VALUES_MAX // len(table.columns))
     lines: list[str] = []
     total = 0
@@ -100,7 +111,7 @@ def _insert_long_row(table: Table, row: Sequence[Any], staging: str) -> Iterator
     """
     outputs, definitions = [], []
     pieces: list[tuple[str, str]] = []
-    for position, (column, value) in enumerate(zip(table.columns, row, strict=True), 1):
+    for position, (column, value) in enumerate(zip(dumped_columns(table), row, strict=True), 1):
         literal = format_literal(value)
         if len(literal.encode()) <= INLINE_BYTES_MAX:
             outputs.append(f"CAST({literal} AS {column.type})")
@@ -113,7 +124,7 @@ def _insert_long_row(table: Table, row: Sequence[Any], staging: str) -> Iterator
     yield f"INSERT INTO {staging} (k) VALUES (TRUE)"
     for assignments in _pack_assignments(pieces):
         yield f"UPDATE {staging} SET {assignments}"
-    yield f"INSERT INTO {quote_identifier(table.name)} SELECT {', '.join(outputs)} FROM {staging}"
+    yield f"{_insert_into(table)} SELECT {', '.join(outputs)} FROM {staging}"
     yield f"DROP TABLE {staging}"
 
 

@@ -11,7 +11,7 @@ import pytest
 import argosy
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session, SqlEngine
-from argosy.sql.storage.key_encoding import index_prefix, prefix_end
+from argosy.sql.storage.key_encoding import prefix_end
 from argosy.testing.checkers.sql_indexes import expected_index_entries
 
 
@@ -32,6 +32,10 @@ class SyncSession:
         while not result.exhausted:
             rows += self._run(result.next()) or []
         return rows if result.columns else result.count
+
+    def wait(self, coroutine: Any) -> Any:
+        """Run a coroutine and return its result."""
+        return self._run(coroutine)
 
     def batch_sizes(self, text: str) -> list[int]:
         """Return the number of rows in each batch of a query's result."""
@@ -62,7 +66,7 @@ class SyncSession:
             rows = yield from transaction.scan(descriptor.prefix, prefix_end(descriptor.prefix))
             counts = {}
             for index in descriptor.indexes:
-                prefix = index_prefix(descriptor.id, index.id)
+                prefix = descriptor.index_prefix(index)
                 entries = yield from transaction.scan(prefix, prefix_end(prefix))
                 assert set(entries) == expected_index_entries(descriptor, index, dict(rows)), index.name
                 counts[index.name] = len(entries)

@@ -1,0 +1,173 @@
+"""The AST of schema changes other than CREATE TABLE and the statements on sequences."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from argosy.sql.parser import ast
+
+
+@dataclass(frozen=True, slots=True)
+class SourceExpression:
+    """An expression together with its source text, which is what the catalog stores."""
+
+    node: Any
+    text: str
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class IndexKey:
+    """A column or an expression in the key of an index."""
+
+    value: ast.Column | SourceExpression
+    descending: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CreateIndex:
+    """A CREATE INDEX statement. The name may be empty, and `included` holds the columns of INCLUDE."""
+
+    name: str
+    table: ast.TableName
+    keys: tuple[IndexKey, ...]
+    unique: bool
+    if_not_exists: bool = False
+    included: tuple[ast.Column, ...] = ()
+    predicate: SourceExpression | None = None
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class CreateView:
+    """A CREATE VIEW statement. `text` is the source text of the query, and `columns` renames its first columns."""
+
+    view: ast.TableName
+    columns: tuple[ast.Column, ...]
+    query: ast.Query
+    text: str
+    replace: bool = False
+    if_not_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTableAs:
+    """A CREATE TABLE ... AS statement. `columns` renames the first columns of the query."""
+
+    table: ast.TableName
+    columns: tuple[ast.Column, ...]
+    query: ast.Query
+    if_not_exists: bool = False
+    with_data: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Drop:
+    """A DROP statement. `kind` is `table`, `view` or `index`."""
+
+    kind: str
+    names: tuple[ast.TableName, ...]
+    if_exists: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Truncate:
+    """A TRUNCATE statement."""
+
+    tables: tuple[ast.TableName, ...]
+    restart_identity: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Comment:
+    """A COMMENT ON statement. For a `column` or a `constraint`, `target` is its table and `member` is its name."""
+
+    kind: str
+    target: ast.TableName
+    member: ast.Column | None
+    text: Any  # a constant expression
+
+
+@dataclass(frozen=True, slots=True)
+class Add:
+    """ADD COLUMN or ADD CONSTRAINT. `elements` holds the column, if there is one, and the constraints."""
+
+    elements: ast.CreateTable
+    if_not_exists: bool = False
+    not_valid: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropMember:
+    """DROP COLUMN or DROP CONSTRAINT. `kind` is `column` or `constraint`. An empty name stands for the primary key."""
+
+    kind: str
+    member: ast.Column
+    if_exists: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Validate:
+    """VALIDATE CONSTRAINT."""
+
+    constraint: ast.Column
+
+
+@dataclass(frozen=True, slots=True)
+class SetDefault:
+    """SET DEFAULT, or DROP DEFAULT if `default` is None."""
+
+    column: ast.Column
+    default: SourceExpression | None
+
+
+@dataclass(frozen=True, slots=True)
+class SetNotNull:
+    """SET NOT NULL or DROP NOT NULL."""
+
+    column: ast.Column
+    not_null: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SetType:
+    """SET DATA TYPE. `definition` holds the new type, and `using` computes the new values."""
+
+    column: ast.Column
+    definition: ast.ColumnDef
+    using: Any | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class SetIdentity:
+    """A change of a column's identity. `action` is `add`, `set` or `drop`, and `kind` is empty if it stays."""
+
+    column: ast.Column
+    action: str
+    kind: str = ""
+    options: ast.SequenceOptions = ()
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Rename:
+    """RENAME of a `column` or a `constraint`, or of the statement's target if `member` is None."""
+
+    kind: str
+    member: ast.Column | None
+    name: ast.Column
+
+
+@dataclass(frozen=True, slots=True)
+class Alter:
+    """An ALTER statement. `kind` is `table`, `view` or `index`. Actions without any effect are left out."""
+
+    kind: str
+    target: ast.TableName
+    actions: tuple[Any, ...]
+    if_exists: bool = False
+
+
+SchemaChange = CreateIndex | CreateView | CreateTableAs | Drop | Truncate | Comment | Alter

@@ -1,0 +1,65 @@
+"""Parsing of CREATE INDEX."""
+
+from argosy.sql.parser import ast
+from argosy.sql.parser.ddl import StoredExpressionParser
+from argosy.sql.parser.schema.changes import CreateIndex, IndexKey, SourceExpression
+from argosy.sql.parser.tokens import TokenReader
+
+ACCESS_METHODS = ("BTREE", "HASH")  # An ordered index answers every query that a hash index does.
+# Text always sorts by code point, which is what these collations and operator classes ask for.
+CODE_POINT_COLLATIONS = ("binary", "C", "POSIX", "default", "ucs_basic")
+OPERATOR_CLASSES = ("TEXT_PATTERN_OPS", "VARCHAR_PATTERN_OPS", "BPCHAR_PATTERN_OPS")
+_AFTER_KEY = (",", ")", "ASC", "DESC", "NULLS", "COLLATE", *OPERATOR_CLASSES)
+
+
+def parse_create_index(reader: TokenReader, unique: bool) -> CreateIndex:
+    """Read what follows CREATE [UNIQUE] INDEX."""
+    reader.accept("CONCURRENTLY")  # Outside a transaction, every index is built online.
+    if_not_exists = reader.accept("IF", "NOT", "EXISTS")
+    location = reader.location
+    name = "" if reader.at("ON") and not if_not_exists else reader.table_name().name
+    reader.expect("ON")
+    reader.accept("ONLY")
+    table = reader.table_name()
+    if reader.accept("USING") and not reader.accept_any(*ACCESS_METHODS):
+        raise reader.unsupported(f"an index USING {reader.peek()}")
+    keys = reader.bracketed(lambda: _read_key(reader))
+    included = reader.bracketed(reader.column) if reader.accept("INCLUDE") else ()
+    if reader.at("NULLS", "NOT"):
+        raise reader.unsupported("NULLS NOT DISTINCT")
+    reader.accept("NULLS", "DISTINCT")
+    if reader.accept("WITH", "(", "FILLFACTOR", "="):  # Entries are not stored in pages.
+        _ = reader.string() or reader.integer()
+        reader.expect(")")
+    predicate = read_expression(reader, "an index") if reader.accept("WHERE") else None
+    if reader.peek() in ("WITH", "TABLESPACE"):
+        raise reader.unsupported(f"{reader.peek()} in CREATE INDEX")
+    return CreateIndex(name, table, keys, unique, if_not_exists, included, predicate, location)
+
+
+def read_expression(reader: TokenReader, context: str, end: int | None = None) -> SourceExpression:
+    """Read an expression without subqueries and parameters. `context` names its place in error messages."""
+    location = reader.location
+    parsed, text = reader.parse("disjunction", end)
+    return SourceExpression(StoredExpressionParser(context).parse(parsed), text, location)
+
+
+def _read_key(reader: TokenReader) -> IndexKey:
+    length, depth = 1, int(reader.at("("))
+    while reader.index + length < len(reader.tokens) and (depth or reader.peek(length) not in _AFTER_KEY):
+        depth += (reader.peek(length) == "(") - (reader.peek(length) == ")")
+        length += 1
+    value: ast.Column | SourceExpression
+    if length == 1:
+        value = reader.column()
+    else:
+        value = read_expression(reader, "an index", reader.index + length)
+        value = value.node if isinstance(value.node, ast.Column) else value
+    if reader.accept("COLLATE"):
+        reader.accept("PG_CATALOG", ".")
+        if (collation := reader.name()) not in CODE_POINT_COLLATIONS:
+            raise reader.unsupported(f"COLLATE {collation} in an index")
+    reader.accept_any(*OPERATOR_CLASSES)
+    descending = reader.accept_any("ASC", "DESC") == "DESC"
+    reader.accept_any("NULLS FIRST", "NULLS LAST")
+    return IndexKey(value, descending)

@@ -1,0 +1,81 @@
+"""Expansion of views: before a statement is planned, each view that it reads becomes a subquery in FROM."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import fields, is_dataclass, replace
+from functools import lru_cache
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import QUERY_DEPTH_MAX
+from argosy.sql.parser import ast
+from argosy.sql.parser.parser import parse
+from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
+from argosy.sql.storage.catalog import Schema, View
+from argosy.txn.client.transaction import KvTransaction
+
+VIEWS_PER_STATEMENT_MAX = 256  # counting each use, also by other views
+
+
+@lru_cache(PARSE_CACHE_SIZE)
+def parse_view_query(text: str) -> Any:
+    """Return the AST of a view's query."""
+    return parse(text).statement
+
+
+def rewrite(node: Any, replacer: Callable[[Any], Any]) -> Any:
+    """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity."""
+    if isinstance(node, tuple):
+        items = tuple(rewrite(each, replacer) for each in node)
+        return node if all(new is old for new, old in zip(items, node, strict=True)) else items
+    if not is_dataclass(node) or isinstance(node, type):
+        return node
+    if (replacement := replacer(node)) is not None:
+        return replacement
+    parts = ((each.name, getattr(node, each.name)) for each in fields(node))
+    changed = {name: new for name, old in parts if (new := rewrite(old, replacer)) is not old}
+    return replace(node, **changed) if changed else node
+
+
+def find_nodes(node: Any, kind: type) -> list[Any]:
+    """Return the parts of an AST that have this type."""
+    found: list[Any] = []
+    rewrite(node, lambda each: found.append(each) if isinstance(each, kind) else None)
+    return found
+
+
+def expand_views(statement: Any, views: Mapping[str, View]) -> Any:
+    """Return the statement with subqueries in place of `views`, which must include the views that those read.
+
+    Raises 42809 if the statement writes to a view, and 54001 if it reads too many.
+    """
+    if isinstance(statement, ast.Insert | ast.Update | ast.Delete) and statement.table.name in views:
+        message = f"cannot write to view {statement.table.name}"
+        raise SqlError("42809", message, statement.table.location, "write to the tables that it reads")
+    count = 0
+
+    def expand(node: Any, depth: int, location: int) -> ast.DerivedTable | None:
+        nonlocal count
+        if not isinstance(node, ast.TableName) or node.name not in views:
+            return None
+        count, view, location = count + 1, views[node.name], location if depth else node.location
+        if depth == QUERY_DEPTH_MAX or count > VIEWS_PER_STATEMENT_MAX:
+            message = f"a statement can read at most {VIEWS_PER_STATEMENT_MAX} views, nested {QUERY_DEPTH_MAX} deep"
+            raise SqlError("54001", message, location)
+        query = rewrite(parse_view_query(view.text), lambda each: expand(each, depth + 1, location))
+        return ast.DerivedTable(query, node.alias, tuple(each.name for each in view.columns), True, location)
+
+    return rewrite(statement, lambda each: expand(each, 0, -1))
+
+
+def load_views(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[dict[str, View]]:
+    """Return the views that a statement names, and those that they read in turn."""
+    views: dict[str, View] = {}
+    names = [each.name for each in find_nodes(statement, ast.TableName)]
+    while names:
+        name = names.pop()
+        view = None if name in views else (yield from schema.view(transaction, name))
+        if view is not None:
+            views[name] = view
+            names += view.dependencies
+    return views

@@ -1,0 +1,119 @@
+"""The statements that write unpublished storage (sql_lite_frontend/storage/unpublished/__init__.py)."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any, TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser import ast
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.storage import empty_table
+from argosy.sql.statements.table import ProgressCallback, purge_dropped
+from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.key_encoding import VERSION_BYTES, prefix_end
+from argosy.sql.storage.unpublished.fence import Fence, wait_at_fence
+from argosy.sql.storage.unpublished.leases import revoke_leases
+from argosy.sql.storage.unpublished.transaction import LoadingTransaction, as_loading
+from argosy.txn.protocol.errors import OPERATION_ERRORS, Aborted, ArgosyError
+
+T = TypeVar("T")
+Body = Callable[[TransactionState], Coro[T]]
+
+
+def schema_context(state: TransactionState, engine: EngineResources) -> SchemaContext:
+    """Return the context for a schema change. From now on, the transaction can have unpublished storage."""
+    loading = as_loading(state.transaction)
+    if loading is None:
+        loading = LoadingTransaction(state.transaction, engine.database, engine.load_limits, engine.ended_leases)
+        state.transaction = loading.kv
+    return SchemaContext(state, loading, engine.rng)
+
+
+def run_alone(
+    body: Body[T], run: Callable[[Body[T]], Coro[T]], engine: EngineResources, progress: ProgressCallback
+) -> Coro[T]:
+    """Run a statement that may create storage, outside BEGIN. `run` commits a body, and retries it after an abort."""
+    fence, scanned, attempts = Fence(engine.database), set[str](), list[LoadingTransaction]()
+
+    def attempt(state: TransactionState) -> Coro[T]:
+        if attempts:
+            attempts.pop().rollback()
+        loading = schema_context(state, engine).loading
+        loading.fence, loading.scanned_tables = fence, scanned
+        attempts.append(loading)
+        if scanned:
+            yield from fence.raise_on(scanned)
+        result = yield from body(state)
+        yield from loading.prepare_commit()
+        return result
+
+    def run_with_fence() -> Coro[T]:
+        try:
+            try:
+                return (yield from run(attempt))
+            except Aborted:  # A long first attempt leaves `run` no time for a retry.
+                if fence.version is not None or not scanned:
+                    raise
+            return (yield from run(attempt))
+        finally:
+            for each in attempts:
+                each.rollback()
+
+    try:
+        result = yield from run_with_fence()
+    except ArgosyError:
+        with suppress(*OPERATION_ERRORS):
+            yield from fence.lift()
+        yield from reclaim(engine, progress)
+        raise
+    with suppress(*OPERATION_ERRORS):
+        yield from fence.lift()
+    yield from reclaim(engine, progress)
+    return result
+
+
+def respect_fence(schema: Schema, table: str, engine: EngineResources, state: TransactionState) -> Coro[None]:
+    """Wait and raise Aborted if another transaction's schema change has fenced the table."""
+    loading, version = as_loading(state.transaction), schema.version or b""
+    if len(version) > VERSION_BYTES and (loading is None or loading.fence.version != version):
+        yield from wait_at_fence(engine.database, version, table)
+
+
+def reclaim(engine: EngineResources, progress: ProgressCallback) -> Coro[None]:
+    """Delete the storage that ended transactions have not published. What fails is left to garbage collection."""
+    if engine.ended_leases:
+        prefixes = engine.ended_leases.copy()
+        engine.ended_leases.clear()
+        with suppress(*OPERATION_ERRORS):
+            if (yield from engine.database.run(partial(revoke_leases, prefixes))):
+                yield from purge_dropped(engine.database, progress)
+
+
+def may_create_storage(statement: Any) -> bool:
+    """Return whether a statement that writes needs `run_alone` outside BEGIN."""
+    return deletes_all_rows(statement) or not isinstance(statement, ast.Insert | ast.Update | ast.Delete | ast.Explain)
+
+
+def deletes_all_rows(statement: Any) -> bool:
+    """Return whether the statement is a DELETE that could replace its table's storage."""
+    return isinstance(statement, ast.Delete) and statement == ast.Delete(statement.table, None)
+
+
+def delete_all_rows(name: ast.TableName, state: TransactionState, engine: EngineResources) -> Coro[int | None]:
+    """Empty a large table and return its number of rows. Returns None if the rows must be deleted one by one."""
+    transaction = state.transaction
+    schema = yield from engine.schemas.current(transaction)
+    table = yield from schema.table(transaction, name.name)
+    if table is None or (state.enforces_foreign_keys and (yield from schema.referencing(transaction, name.name))):
+        return None
+    yield from respect_fence(schema, name.name, engine, state)
+    count = yield from transaction.count(table.prefix, prefix_end(table.prefix))
+    if count * (1 + len(table.indexes)) <= engine.load_limits.delete_keys:
+        return None
+    context = schema_context(state, engine)
+    context.will_read_all(table)
+    yield from state.atomically(empty_table(context, table))
+    return count

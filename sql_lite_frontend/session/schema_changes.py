@@ -1,0 +1,80 @@
+"""Dispatch of schema changes, and CREATE TABLE ... AS."""
+
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.executor.builder import compile_plan
+from argosy.sql.executor.bulk_insert import bulk_insert
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.parser.schema import changes
+from argosy.sql.session.planned import parameter_types, prepare_statement
+from argosy.sql.statements.alter.statement import alter
+from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
+from argosy.sql.statements.definition.table import create_table
+from argosy.sql.statements.index import create_index
+from argosy.sql.statements.schema.comments import set_comment
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.removal import drop, truncate
+from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
+from argosy.sql.storage.key_encoding import table_prefix
+
+
+def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
+    """Execute a schema change. Returns the number of rows that CREATE TABLE ... AS stored, and otherwise -1."""
+    match statement := parsed.statement:
+        case ast.CreateTable():
+            yield from _create_table(context, statement)
+        case ast.CreateSequence():
+            yield from create_sequence(statement, context.state, context.rng)
+        case ast.AlterSequence():
+            yield from alter_sequence(statement, context.state, context.rng)
+        case ast.DropSequence():
+            yield from drop_sequences(statement, context.state, context.rng)
+        case changes.Alter():
+            yield from alter(context, statement)
+        case changes.CreateTableAs():
+            return (yield from _create_table_as(context, parsed, params))
+        case changes.CreateIndex():
+            yield from create_index(context, statement)
+        case changes.CreateView():
+            yield from create_view(context, statement)
+        case changes.Drop():
+            yield from drop(context, statement)
+        case changes.Truncate():
+            yield from truncate(context, statement)
+        case changes.Comment():
+            yield from set_comment(context, statement)
+    return -1
+
+
+def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bool]:
+    """Create a table, whose storage is unpublished until the commit. Returns whether it is new."""
+    schema, transaction, name = context.schema, context.transaction, statement.table.name
+    old = yield from schema.table(transaction, name)
+    yield from create_table(statement, context.state, context.rng)
+    new = None if old is not None else (yield from schema.table(transaction, name))
+    if new is not None:
+        context.loading.add_storage(table_prefix(new.storage_id))
+    return new is not None
+
+
+def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[int]:
+    statement: changes.CreateTableAs = parsed.statement
+    param_types = parameter_types(params)
+    query, _ = yield from bind_query(context, statement.query, param_types, parsed.param_spec.positions)
+    columns = tuple(
+        ast.ColumnDef(each.name, each.type, False, None, declared=each.declared)
+        for each in result_columns(query, statement.columns, statement.table.location)
+    )
+    created = yield from _create_table(context, ast.CreateTable(statement.table, columns, (), statement.if_not_exists))
+    if not created or not statement.with_data:
+        return -1
+    insert = yield from prepare_statement(
+        ast.Insert(statement.table, (), (), statement.query),
+        parsed.param_spec,
+        context.schema,
+        context.state,
+        param_types,
+    )
+    return (yield from bulk_insert(compile_plan(insert), params, context.schema, context.state)).count

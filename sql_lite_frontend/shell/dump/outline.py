@@ -1,0 +1,84 @@
+"""The statements that a dump runs before and after it inserts the rows.
+
+Foreign keys, and checks that were never validated, are added after the rows. The order of the tables and of their rows
+then does not matter, even if the references form a cycle.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.planner.stored.defaults import default_sequence, quoted_name
+from argosy.sql.shell.dump.statements import loadable_table, require_loadable
+from argosy.sql.statements.reflection import definitions
+from argosy.sql.statements.reflection.objects import Catalog
+from argosy.sql.statements.sql_text import format_literal
+from argosy.sql.storage.catalog import Check, ForeignKey, Table
+from argosy.sql.storage.counters import Counters, sequence_counter
+
+
+class Outline(NamedTuple):
+    """A dump without its rows, which follow the statements of each of `tables`."""
+
+    first: list[str]
+    tables: list[tuple[Table, list[str]]]
+    last: list[str]
+    warnings: list[str]
+
+
+def outline_dump(names: Sequence[str], catalog: Catalog, counters: Counters) -> Coro[Outline]:
+    """Plan the dump of the named objects and of the sequences that they use. Raises `ShellError`."""
+    outline = Outline([], [], [], [])
+    tables = [catalog.tables[each] for each in names if each in catalog.tables]
+    used = [name for table in tables for each in table.columns for name in (each.sequence, default_sequence(each))]
+    implicit = {
+        each.sequence: (table, each) for table in tables for each in definitions.implicit_sequences(table, catalog)
+    }
+    sequences = [catalog.sequences[each] for each in dict.fromkeys((*names, *used)) if each in catalog.sequences]
+    for sequence in sequences:
+        if sequence.name not in implicit:
+            outline.first.extend(definitions.sequence_statements(sequence))
+    # A table that draws from the implicit sequence of another must come after it.
+    for table in sorted(
+        tables,
+        key=lambda table: any(default_sequence(each) in implicit.keys() - {each.sequence} for each in table.columns),
+    ):
+        _add_table(outline, table, catalog, names)
+    for sequence in sequences:
+        position, name = (
+            (yield from counters.position(sequence_counter(sequence))),
+            format_literal(quoted_name(sequence.name)),
+        )
+        if sequence.name in implicit:
+            table, column = implicit[sequence.name]
+            name = f"pg_get_serial_sequence({format_literal(quoted_name(table.name))}, {format_literal(column.name)})"
+        if position.used or position.value != sequence.start:
+            outline.last.append(f"SELECT setval({name}, {position.value}, {format_literal(position.used)})")
+    for view in catalog.in_dependency_order(names):
+        outline.last.extend(require_loadable(definitions.view_statements(view), f"view {view.name}"))
+    return outline
+
+
+def _add_table(outline: Outline, stored: Table, catalog: Catalog, names: Sequence[str]) -> None:
+    table, warnings = loadable_table(stored)
+    outline.warnings.extend(warnings)
+    # A foreign key to a table that does not exist cannot be added later, and no row can satisfy it.
+    keys = [each for each in table.foreign_keys if each.parent in catalog.tables]
+    later: list[Check | ForeignKey] = [*(each for each in table.checks if not each.validated), *keys]
+    outline.warnings.extend(
+        f"foreign key {each.name} references table {each.parent}, which is not in the dump"
+        for each in table.foreign_keys
+        if each.parent not in names
+    )
+    first = replace(
+        table,
+        checks=tuple(each for each in table.checks if each.validated),
+        foreign_keys=tuple(each for each in table.foreign_keys if each not in keys),
+    )
+    subject = f"table {table.name}"
+    outline.tables.append((table, require_loadable(definitions.table_statements(first, catalog, True), subject)))
+    outline.last.extend(definitions.ownership_statements(table, catalog))
+    for each in later:
+        comment = definitions.constraint_comment(table, each.name, each.comment)
+        outline.last.extend(require_loadable([definitions.add_constraint(table, each), *comment], subject))

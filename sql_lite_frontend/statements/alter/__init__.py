@@ -1,0 +1,10 @@
+"""ALTER TABLE, ALTER VIEW and ALTER INDEX. Each action stores the changed descriptor before the next one starts.
+
+statement.py    the choice of the function for each action
+columns.py      the actions on columns
+types.py        changing the type of a column
+constraints.py  the actions on constraints, and the scans that validate them
+renaming.py     RENAME, which follows a name into checks, indexes, foreign keys and views
+rewrite.py      copying all rows to new storage
+shape.py        pure changes to the columns and the primary key of a descriptor
+"""

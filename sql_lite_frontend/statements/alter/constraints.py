@@ -1,0 +1,173 @@
+"""The actions of ALTER TABLE on constraints, and the scans that validate existing rows.
+
+A scan is in the read set of the schema change, and every later writer sees the new constraint. So no row that violates
+it can be committed in between.
+"""
+
+from dataclasses import replace
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.references.links import referenced_key
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema import changes
+from argosy.sql.planner.check_constraints import add_check, compile_checks, plan_checks
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.statements.alter.rewrite import rewrite_table
+from argosy.sql.statements.alter.shape import require_new_constraint, with_columns
+from argosy.sql.statements.definition.columns import ROW_ID_COLUMN
+from argosy.sql.statements.definition.foreign_keys import add_foreign_key, check_references
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.index_definition import choose_index_name, describe_index
+from argosy.sql.statements.schema.removal import (
+    drop_index,
+    drop_references,
+    parent_column_names,
+    references_through,
+    without_foreign_key,
+)
+from argosy.sql.statements.schema.storage import add_built_index
+from argosy.sql.statements.schema.views import require_valid_views
+from argosy.sql.statements.table import column_positions
+from argosy.sql.storage.catalog import Check, ForeignKey, Table
+
+
+def add_primary_key(context: SchemaContext, table: Table, columns: tuple[ast.Column, ...], name: str) -> Coro[Table]:
+    """Replace the hidden row id with a primary key, which rewrites the table. Raises 42P16, 23502 or 23505."""
+    location = columns[0].location
+    if not table.has_hidden_key:
+        raise SqlError("42P16", "a table can have only one primary key", location, "drop the present one first")
+    require_new_constraint(table, name, location)
+    key = column_positions([each.name for each in table.visible_columns], columns, "the primary key")
+    for position in key:
+        if not table.columns[position].not_null:
+            yield from require_no_nulls(context, table, position)
+    kept = [
+        replace(each, not_null=True, manual_key=True) if position in key else each
+        for position, each in enumerate(table.visible_columns)
+    ]
+    new = with_columns(table, kept, key)
+    new = new if name == new.primary_key_constraint else replace(new, primary_key_name=name)
+    return (yield from rewrite_table(context, table, new))
+
+
+def _drop_primary_key(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:
+    """Replace the primary key with a hidden row id, which rewrites the table."""
+    references = yield from references_through(context, table, table.primary_index)
+    subject = f"drop the primary key of table {table.name}"
+    yield from drop_references(context, references, action.cascade, subject, action.member.location)
+    yield from _name_referenced_columns(context, table)
+    table = yield from context.current(table)
+    row_id = replace(ROW_ID_COLUMN, id=table.next_column_id)
+    new = with_columns(table, (*table.columns, row_id), (len(table.columns),))
+    new = replace(new, next_column_id=row_id.id + 1, primary_key_name="", primary_key_comment="")
+    yield from rewrite_table(context, table, new)
+    yield from require_valid_views(context, table.name, subject, action.cascade)
+
+
+def _name_referenced_columns(context: SchemaContext, table: Table) -> Coro[None]:
+    """Make the foreign keys that reference the table's primary key name its columns, so that they can outlast it."""
+    for child, key in (yield from context.schema.referencing(context.transaction, table.name)):
+        current, named = (
+            (yield from context.current(child)),
+            replace(key, parent_columns=parent_column_names(table, key)),
+        )
+        keys = tuple(named if each == key else each for each in current.foreign_keys)
+        context.save(current, replace(current, foreign_keys=keys))
+
+
+def add_unique(context: SchemaContext, table: Table, definition: ast.IndexDef) -> Coro[Table]:
+    """Add a UNIQUE constraint and build its index. Raises 42P07, 42710 or 23505."""
+    keys, location = tuple(map(changes.IndexKey, definition.columns)), definition.location
+    statement = changes.CreateIndex(
+        definition.name, ast.TableName(table.name, table.name), keys, True, location=location
+    )
+    index = replace(describe_index(table, statement), constraint=True)
+    index = replace(index, name=(yield from choose_index_name(context, table, index, location)))
+    require_new_constraint(table, definition.name, location)
+    return context.save(table, (yield from add_built_index(context, table, index)))
+
+
+def add_check_constraint(context: SchemaContext, table: Table, definition: ast.CheckDef, validate: bool) -> Coro[Table]:
+    """Add a CHECK constraint. Raises 42710 or 23514."""
+    require_new_constraint(table, definition.name, definition.location)
+    check = replace(add_check(table, definition).checks[-1], validated=validate)
+    if validate:
+        yield from _validate_check(context, table, check)
+    return context.save(table, replace(table, checks=(*table.checks, check)))
+
+
+def add_reference(context: SchemaContext, table: Table, definition: ast.ForeignKeyDef, validate: bool) -> Coro[Table]:
+    """Add a foreign key. With foreign keys off, existing rows are not checked. Raises 42P01, 42830 or 23503."""
+    key = replace((yield from add_foreign_key(table, definition, context.state)).foreign_keys[-1], validated=validate)
+    if context.state.enforces_foreign_keys:
+        yield from context.table(definition.parent)
+        yield from validate_foreign_key(context, table, key, rows=validate)
+    return context.save(table, replace(table, foreign_keys=(*table.foreign_keys, key)))
+
+
+def validate_constraint(context: SchemaContext, table: Table, name: ast.Column) -> Coro[None]:
+    """Check the existing rows against a constraint, and mark it as valid. Raises 42704, 23514 or 23503."""
+    check = next((each for each in table.checks if each.name == name.name), None)
+    key = next((each for each in table.foreign_keys if each.name == name.name), None)
+    if check is not None:
+        yield from _validate_check(context, table, check)
+    elif key is not None:
+        yield from validate_foreign_key(context, table, key, rows=True)
+    else:
+        raise SqlError("42704", f"table {table.name} has no check or foreign key called {name.name}", name.location)
+    checks = tuple(replace(each, validated=True) if each is check else each for each in table.checks)
+    keys = tuple(replace(each, validated=True) if each is key else each for each in table.foreign_keys)
+    context.save(table, replace(table, checks=checks, foreign_keys=keys))
+
+
+def drop_constraint(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:
+    """Drop a constraint or an index of the table. Raises 42704, or 2BP01 if a foreign key needs it."""
+    name, location = action.member.name, action.member.location
+    if not table.has_hidden_key and name in ("", table.primary_key_constraint):
+        yield from _drop_primary_key(context, table, action)
+    elif check := next((each for each in table.checks if each.name == name), None):
+        context.save(table, replace(table, checks=tuple(each for each in table.checks if each is not check)))
+    elif key := next((each for each in table.foreign_keys if each.name == name), None):
+        context.save(table, without_foreign_key(table, key))
+    elif index := next((each for each in table.indexes if each.name == name), None):
+        yield from drop_index(context, table, index, action.cascade, location)
+    elif not action.if_exists:
+        message = f"table {table.name} has no constraint {name}" if name else f"table {table.name} has no primary key"
+        raise SqlError("42704", message, location, "SHOW CREATE TABLE lists the constraints")
+
+
+def require_no_nulls(context: SchemaContext, table: Table, position: int, hint: str = "") -> Coro[None]:
+    """Raise 23502 if the column is NULL in any row."""
+
+    def check(rows: Rows) -> Coro[None]:
+        if (None,) in rows:
+            message = f"column {table.columns[position].name} of table {table.name} would be NULL in existing rows"
+            raise SqlError("23502", message, hint=hint or "update or delete those rows first")
+        yield from ()
+
+    yield from context.for_each_batch(table, (table_fields(table, nullable=True)[position],), check)
+
+
+def _validate_check(context: SchemaContext, table: Table, check: Check) -> Coro[None]:
+    check_rows = compile_checks(table, plan_checks(replace(table, checks=(check,))))
+
+    def visit(rows: Rows) -> Coro[None]:
+        check_rows(rows)
+        yield from ()
+
+    yield from context.for_each_batch(table, table_fields(table), visit)
+
+
+def validate_foreign_key(context: SchemaContext, child: Table, key: ForeignKey, rows: bool) -> Coro[None]:
+    """Check that a foreign key matches its parent and, with `rows`, that every child has one. Raises 23503."""
+    parent = yield from context.schema.table(context.transaction, key.parent)
+    if parent is not None:
+        referenced_key(child, key, parent)
+    if rows:
+        if parent is not None:
+            context.will_read_all(parent)
+        yield from context.for_each_batch(
+            child, table_fields(child), lambda batch: check_references(child, key, batch, context.transaction)
+        )

@@ -1,0 +1,82 @@
+"""The execution of an ALTER statement, one action after the other."""
+
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema import changes
+from argosy.sql.statements.alter import columns, constraints, renaming
+from argosy.sql.statements.alter.shape import has_column
+from argosy.sql.statements.alter.types import set_type
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.storage.catalog import Table
+
+
+def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
+    """Execute ALTER TABLE, ALTER VIEW or ALTER INDEX. As in PostgreSQL, ALTER TABLE can also rename a view."""
+    target, actions = statement.target, statement.actions
+    if statement.kind == "index":
+        yield from _alter_index(context, statement)
+        return
+    kind = yield from context.schema.kind_of(context.transaction, target.name)
+    if not kind and statement.if_exists:
+        return
+    if not kind or (statement.kind == "view" and kind != "view"):
+        raise (yield from context.missing(statement.kind, target, UNKNOWN_TABLE_HINT))
+    for action in actions:
+        view = yield from context.schema.view(context.transaction, target.name)
+        if view is not None and isinstance(action, changes.Rename) and action.kind != "constraint":
+            yield from renaming.rename_in_view(context, view, action.member, action.name)
+        else:
+            yield from _apply(context, (yield from context.table(target)), action)
+
+
+def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
+    target = statement.target
+    found = yield from context.schema.index(context.transaction, target.name)
+    if found is None and not statement.if_exists:
+        raise SqlError("42704", f"index {target.name} does not exist", target.location)
+    for action in statement.actions:
+        if found is not None:
+            yield from renaming.rename_constraint(context, found[0], ast.Column("", target.name), action.name)
+
+
+def _apply(context: SchemaContext, table: Table, action: Any) -> Coro[object]:
+    match action:
+        case changes.Add():
+            return _add(context, table, action)
+        case changes.DropMember("column"):
+            return columns.drop_column(context, table, action)
+        case changes.DropMember():
+            return constraints.drop_constraint(context, table, action)
+        case changes.Validate(constraint):
+            return constraints.validate_constraint(context, table, constraint)
+        case changes.SetDefault():
+            return columns.set_default(context, table, action)
+        case changes.SetNotNull():
+            return columns.set_not_null(context, table, action)
+        case changes.SetIdentity():
+            return columns.set_identity(context, table, action)
+        case changes.SetType():
+            return set_type(context, table, action)
+        case changes.Rename(_, None, name):
+            return renaming.rename_table(context, table, name)
+    rename = renaming.rename_column if action.kind == "column" else renaming.rename_constraint
+    return rename(context, table, action.member, action.name)
+
+
+def _add(context: SchemaContext, table: Table, action: changes.Add) -> Coro[None]:
+    elements = action.elements
+    for definition in elements.columns:
+        if action.if_not_exists and has_column(table, definition.name):
+            return
+        table = yield from columns.add_column(context, table, definition)
+    if elements.primary_key:
+        table = yield from constraints.add_primary_key(context, table, elements.primary_key, elements.primary_key_name)
+    for index in elements.indexes:
+        table = yield from constraints.add_unique(context, table, index)
+    for check in elements.checks:
+        table = yield from constraints.add_check_constraint(context, table, check, not action.not_valid)
+    for key in elements.foreign_keys:
+        table = yield from constraints.add_reference(context, table, key, not action.not_valid)

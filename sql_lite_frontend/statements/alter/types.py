@@ -1,0 +1,105 @@
+"""ALTER COLUMN ... TYPE. A type that holds every old value as it is needs no rewrite."""
+
+from dataclasses import replace
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.declared import split_declared
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema.changes import SetType
+from argosy.sql.planner.check_constraints import plan_checks
+from argosy.sql.planner.columns import column_default
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.expressions import parse_stored_expression
+from argosy.sql.planner.stored.indexes import bind_index_expressions
+from argosy.sql.statements.alter.constraints import validate_foreign_key
+from argosy.sql.statements.alter.rewrite import rewrite_table
+from argosy.sql.statements.alter.shape import find_column, with_column
+from argosy.sql.statements.definition.columns import with_default
+from argosy.sql.statements.definition.sequences import change_sequence
+from argosy.sql.statements.schema.context import SchemaContext, dependency_error
+from argosy.sql.statements.schema.removal import parent_column_names
+from argosy.sql.statements.schema.views import views_using
+from argosy.sql.storage.catalog import Column, Index, Table
+from argosy.sql.storage.descriptors import Reference
+
+
+def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None]:
+    """Change the type of a column. Raises the errors of the conversion and of the table's constraints, or 2BP01."""
+    position, wanted, location = find_column(table, action.column), action.definition, action.column.location
+    old = table.columns[position]
+    new = replace(old, type=wanted.type, digits=wanted.digits, scale=wanted.scale, declared=wanted.declared)
+    if new.type is not Type.INTEGER and (old.identity or old.autoincrement):
+        raise SqlError("42P16", f"column {old.name} draws from a sequence, so it must be an integer", location)
+    if old.identity and "SMALLINT" in (old.declared, new.declared):
+        declared = "SMALLINT" if new.declared == "SMALLINT" else ""
+        yield from change_sequence(old.sequence, (("declared", declared),), context.state, context.rng)
+    if _is_widening(old, new) and _keeps_values(action):
+        context.save(table, with_column(table, position, new))
+        return
+    for view in (yield from views_using(context, table, old)) if new.type is not old.type else ():
+        hint = "drop the view, and create it again afterwards"
+        raise dependency_error(f"change the type of column {old.name}", f"view {view.name}", location, hint)
+    if old.type is not Type.INTEGER and new.type is Type.INTEGER:
+        new = replace(new, manual_key=True)
+    changed = with_column(table, position, (yield from _with_converted_default(context, old, new, location)))
+    changed = replace(changed, indexes=tuple(_retyped(changed, each) for each in changed.indexes))
+    plan_checks(changed)
+    value = action.using or _converted(ast.Column("", old.name, location), old, new, location)
+    table = yield from rewrite_table(context, table, changed, {old.name: value})
+    for child, key in (yield from _references_on(context, table, old)):
+        yield from validate_foreign_key(context, child, key, rows=key.validated)
+
+
+def _is_widening(old: Column, new: Column) -> bool:
+    """Return whether every value of the old type is also one of the new type, with the same stored form."""
+    if old.type is not new.type or (new.digits and not (old.scale == new.scale and 0 < old.digits <= new.digits)):
+        return False
+    (old_name, old_size), (new_name, new_size) = split_declared(old.declared), split_declared(new.declared)
+    return not new_name or (old_name == new_name and (old_size or 0) <= (new_size or 0))
+
+
+def _keeps_values(action: SetType) -> bool:
+    """Return whether USING is absent, or is only the cast to the new type that migration tools always write."""
+    using, wanted = action.using, action.definition
+    if isinstance(using, ast.Cast) and (using.type, using.declared) == (wanted.type, wanted.declared):
+        using = using.argument
+    return using is None or (isinstance(using, ast.Column) and using.name == action.column.name)
+
+
+def _converted(value: Any, old: Column, new: Column, location: int) -> Any:
+    """Return the AST of `value` in the new type. The column's own limits are left to the assignment."""
+    if old.type is new.type:
+        return value
+    if new.type is Type.INTEGER and old.type in NUMBER_TYPES:
+        value = ast.Call("round", (value,), location)
+    return ast.Cast(value, new.type, location)
+
+
+def _with_converted_default(context: SchemaContext, old: Column, new: Column, location: int) -> Coro[Column]:
+    if not old.default and not old.default_text:
+        return new
+    constant = _converted(ast.Constant(column_default(old).value, old.type, location), old, new, location)
+    default = parse_stored_expression(old.default_text) if old.default_text else constant
+    try:
+        return (yield from with_default(new, default, old.default_text, context.state, location))
+    except SqlError as error:
+        message = f"the default of column {old.name} does not fit its new type: {error.message}"
+        raise SqlError(
+            "42804", message, location, "use DROP DEFAULT before the change, and SET DEFAULT after it"
+        ) from None
+
+
+def _retyped(table: Table, index: Index) -> Index:
+    bound = bind_index_expressions(index, table_fields(table))
+    expressions = tuple(replace(each, type=value.type) for each, value in zip(index.expressions, bound, strict=True))
+    return replace(index, expressions=expressions)
+
+
+def _references_on(context: SchemaContext, table: Table, column: Column) -> Coro[list[Reference]]:
+    """Return the foreign keys that have the column on either side."""
+    incoming = yield from context.schema.referencing(context.transaction, table.name)
+    own = [Reference(table, each) for each in table.foreign_keys if column.id in each.column_ids]
+    return own + [each for each in incoming if column.name in parent_column_names(table, each.key)]

@@ -1,0 +1,70 @@
+"""Replacing names in stored SQL text. Everything else in the text stays as it was written."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from argosy.sql.parser import ast
+from argosy.sql.parser.parser import tokenize
+from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
+from argosy.sql.planner.stored.views import find_nodes, parse_view_query
+from argosy.sql.statements.sql_text import quote_identifier
+
+Edit = tuple[int, int, str]  # the start and the end of a part of the text, and its replacement
+
+
+def dotted_name(tokens: list[Any], location: int) -> range:
+    """Return the indexes of the tokens of the name at `location`, such as `t.a`, without those of its dots."""
+    first = last = next(index for index, each in enumerate(tokens) if each.end >= location)
+    while first >= 2 and tokens[first - 1].token_type.name == "DOT":
+        first -= 2
+    while last + 2 < len(tokens) and tokens[last + 1].token_type.name == "DOT":
+        last += 2
+    return range(first, last + 1, 2)
+
+
+def _apply(text: str, edits: Iterable[Edit]) -> str:
+    for start, end, replacement in sorted(set(edits), reverse=True):
+        text = text[:start] + replacement + text[end:]
+    return text
+
+
+def _columns(text: str) -> list[tuple[ast.Column, int]]:
+    """Return the column references of a stored expression, with their offsets in `text`."""
+    found = find_nodes(parse_stored_expression(text), ast.Column)
+    return [(each, each.location - len(EXPRESSION_PREFIX)) for each in found]
+
+
+def column_names(text: str) -> set[str]:
+    """Return the names of the columns that a stored expression uses."""
+    return {each.name for each, _ in _columns(text)} if text else set()
+
+
+def rename_at(text: str, locations: Iterable[int], name: str) -> str:
+    """Replace the last part of the names at `locations`."""
+    tokens = tokenize(text)
+    last_tokens = (tokens[dotted_name(tokens, each)[-1]] for each in locations)
+    return _apply(text, ((each.start, each.end + 1, quote_identifier(name)) for each in last_tokens))
+
+
+def rename_column(text: str, old: str, new: str) -> str:
+    """Rename a column in a stored expression, which may be empty."""
+    return text and rename_at(text, [offset for each, offset in _columns(text) if each.name == old], new)
+
+
+def without_qualifiers(text: str) -> str:
+    """Remove the table name from the column references of a stored expression."""
+    tokens = tokenize(text)
+    names = [dotted_name(tokens, offset) for each, offset in _columns(text) if each.table]
+    return _apply(text, ((tokens[each[0]].start, tokens[each[-1]].start, "") for each in names))
+
+
+def replace_table(text: str, name: str, replacement: str) -> str:
+    """Replace each reference to a table in a query. A reference without an alias gets the table's name as one."""
+    tokens, edits = tokenize(text), []
+    for each in find_nodes(parse_view_query(text), ast.TableName):
+        if each.name == name:
+            parts = dotted_name(tokens, each.location)
+            following = tokens[parts[-1] + 1].text.lower() if parts[-1] + 1 < len(tokens) else ""
+            alias = "" if each.alias != name or following in ("as", name.lower()) else f" AS {quote_identifier(name)}"
+            edits.append((tokens[parts[0]].start, tokens[parts[-1]].end + 1, replacement + alias))
+    return _apply(text, edits)

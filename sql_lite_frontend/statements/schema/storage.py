@@ -1,0 +1,84 @@
+"""New storage for a table or an index, and filling it in bounded memory."""
+
+from collections import Counter
+from dataclasses import replace
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.generation.keys import retire_keys
+from argosy.sql.executor.write_buffer import get_values
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.indexes import compile_entries
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.storage.catalog import Index, Table
+from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped
+from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key
+from argosy.sql.storage.key_encoding import lease_key, prefix_end, table_prefix
+
+# Added to an allocated id, this gives an index id that counting within a table never reaches.
+UNPUBLISHED_INDEX_IDS = 1 << 23
+
+
+def with_new_storage(context: SchemaContext, table: Table) -> Coro[Table]:
+    """Return the table with empty, unpublished storage. The caller discards the old storage."""
+    storage_id = yield from allocate_id(context.transaction)
+    context.loading.add_storage(table_prefix(storage_id))
+    context.state.schedule(new_storage=context.state.pending.new_storage | {storage_id})
+    indexes = tuple(replace(each, building=False) for each in table.indexes)
+    return replace(table, storage_id=storage_id, past_layouts=(), indexes=indexes)
+
+
+def discard_storage(context: SchemaContext, prefix: bytes) -> None:
+    """Have all keys with `prefix` purged after the commit."""
+    mark_dropped(prefix, context.transaction)
+    context.state.schedule(needs_cleanup=True)
+
+
+def empty_table(context: SchemaContext, table: Table) -> Coro[Table]:
+    """Remove all rows of a table by replacing its storage."""
+    if any(each.autoincrement for each in table.columns):
+        yield from retire_keys(table, context.schema, context.state)
+    emptied = yield from with_new_storage(context, table)
+    discard_storage(context, table_prefix(table.storage_id))
+    context.transaction.delete(lease_key(b""))  # A full disk accepts a catalog change only along with a delete.
+    return context.save(table, emptied)
+
+
+def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[Table]:
+    """Return the table with a new index, whose entries are written within the transaction. Raises 23505."""
+    transaction, next_index_id = context.transaction, index.id + 1
+    if not context.loading.is_unpublished(table.prefix):
+        limit = context.loading.limits.inline_index_rows + 1
+        page = yield from transaction.scan_page(table.prefix, prefix_end(table.prefix), limit)
+        if page.resume_key is not None:
+            # The entries of an abandoned build stay until they are reclaimed, so no other index may get this id.
+            index = replace(index, id=UNPUBLISHED_INDEX_IDS + (yield from allocate_id(transaction)))
+            context.loading.add_storage(table.index_prefix(index))
+    encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index, index.source_columns)
+
+    def add_entries(rows: Rows) -> Coro[None]:
+        entries = unique_entries(table, encoder, entry_values(rows))
+        if index.unique and (taken := next(filter(None, (yield from get_values(transaction, list(entries)))), None)):
+            raise duplicate_key_error(table, index, taken)
+        transaction.write_many(entries)
+
+    fields = table_fields(table)
+    yield from context.for_each_batch(table, [fields[each] for each in index.source_columns], add_entries)
+    return replace(table, indexes=(*table.indexes, index), next_index_id=next_index_id)
+
+
+def unique_entries(table: Table, encoder: IndexEncoder, rows: Rows) -> dict[bytes, bytes | None]:
+    """Encode the values of index entries. Raises 23505 if two of them have the same key."""
+    keys = list(map(encoder.key, rows))
+    entries: dict[bytes, bytes | None] = dict(zip(keys, map(encoder.value, rows), strict=True))
+    if len(entries) < len(keys):
+        duplicate = next(key for key, count in Counter(keys).items() if count > 1)
+        raise duplicate_key_error(table, encoder.index, entries[duplicate] or b"")
+    return entries
+
+
+def duplicate_key_error(table: Table, index: Index, entry: bytes) -> SqlError:
+    """Return the error for a unique index that cannot be built."""
+    key = format_stored_key(table, index, entry)
+    return SqlError("23505", f"cannot create unique index {index.name}: table {table.name} has duplicate key {key}")

@@ -1,0 +1,12 @@
+"""Unpublished storage, which lets one transaction write a table or an index of any size.
+
+Storage is *unpublished* while only an uncommitted descriptor points to it. No other transaction can read it, so its
+rows need not be committed together with the descriptor. They are written in batches, by transactions of their own, and
+the commit of the descriptor publishes them all at once. docs/internals/schema-changes.md gives the argument.
+
+    transaction.py  the transaction that keeps its writes to unpublished storage apart
+    buffer.py       the writes that are still in memory, and their undo journal
+    spilling.py     writing them to the cluster, and undoing that after a rollback to a savepoint
+    leases.py       the records by which storage is reclaimed if it is never published
+    fence.py        making writers wait while a schema change reads their table
+"""

@@ -1,0 +1,37 @@
+"""Leases on unpublished storage, which make sure that it is either published or reclaimed.
+
+A transaction takes a lease on a key prefix before it spills rows there, and deletes the lease in its commit. To revoke
+a lease is to replace it with a drop marker. The transaction reads that marker before it commits, so the commit and a
+revocation conflict and only one of them takes effect.
+
+A session revokes the leases of its transactions when they end. If its process dies, garbage collection does so once the
+transaction is too old to commit (txn/gc/dropped_tables.py).
+"""
+
+from collections.abc import Collection
+
+from argosy.node.base.codec import encode_plain
+from argosy.node.base.coroutine import Coro
+from argosy.sql.storage.key_encoding import dropped_key, lease_key
+from argosy.txn.client.transaction import KvTransaction
+
+
+def take_leases(prefixes: Collection[bytes], start_ts: int, transaction: KvTransaction) -> Coro[None]:
+    """Write the leases of the transaction that began at `start_ts`."""
+    transaction.write_many({lease_key(each): encode_plain((start_ts, each)) for each in prefixes})
+    yield from ()
+
+
+def end_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[None]:
+    """Make the commit of the lease holder `transaction` end its leases, or fail if one was revoked."""
+    yield from transaction.get_many([dropped_key(each) for each in prefixes])
+    transaction.write_many(dict.fromkeys(map(lease_key, prefixes)))
+
+
+def revoke_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[bool]:
+    """Mark the prefixes that still have a lease as dropped, and return whether there were any."""
+    leases = yield from transaction.get_many([lease_key(each) for each in prefixes])
+    for prefix, lease in zip(prefixes, leases, strict=True):
+        if lease is not None:
+            transaction.write_many({lease_key(prefix): None, dropped_key(prefix): prefix})
+    return any(leases)

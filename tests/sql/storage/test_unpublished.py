@@ -1,0 +1,158 @@
+"""Loads, rewrites and deletes that are larger than a transaction, with the limits lowered."""
+
+from random import Random
+
+import pytest
+
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.sql.storage.key_encoding import LEASES_PREFIX, VERSION_BYTES, VERSION_KEY, prefix_end
+from argosy.sql.storage.unpublished import fence
+from argosy.sql.storage.unpublished.transaction import LoadLimits
+from argosy.testing.checkers.sql_indexes import find_keyspace_error
+from argosy.txn.gc.dropped_tables import LEASE_PREFIX, DroppedTableCleaner
+from tests.sql.support.sync_session import expect_error
+
+ROWS = 300
+CREATE = "CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER UNIQUE)"
+
+
+@pytest.fixture(autouse=True)
+def small_limits(run, monkeypatch):
+    monkeypatch.setattr(run.engine, "load_limits", LoadLimits(5_000, 1_000, 10, 20))
+    monkeypatch.setattr("argosy.sql.executor.write_buffer.TRANSACTION_KEYS_MAX", 100)
+    for module in ("executor.bulk_insert", "session.executemany"):
+        monkeypatch.setattr(f"argosy.sql.{module}.LOAD_BATCH_ROWS", 20)
+    yield
+    assert run.wait(find_keyspace_error(run.engine.database.begin())) == ""
+
+
+def load(run, rows=ROWS):
+    run("BEGIN")
+    run(CREATE)
+    assert run.execute_many("INSERT INTO t VALUES (?, ?)", ((k, -k) for k in range(rows))) == rows
+
+
+def leases(run):
+    return run.wait(run.engine.database.scan(LEASES_PREFIX, prefix_end(LEASES_PREFIX)))
+
+
+def stored_keys(run):
+    return run.wait(run.engine.database.count(b"\x21"))
+
+
+def test_load_is_invisible_until_its_commit(run):
+    load(run)
+    run("CREATE INDEX i ON t (a, k)")
+    assert leases(run)
+    assert expect_error(run, "INSERT INTO t VALUES (-1, -5)").state == "23505"
+    assert run("SELECT count(*), min(a) FROM t") == [(ROWS, 1 - ROWS)]
+    assert run.new_session()("SHOW TABLES") == []
+    run("COMMIT")
+    assert run.verify_indexes("t") == {"t_a_key": ROWS, "i": ROWS}
+    assert not leases(run)
+
+
+def test_rollback_reclaims_the_load(run):
+    load(run)
+    run("ROLLBACK")
+    assert (leases(run), stored_keys(run)) == ([], 0)
+
+
+def test_garbage_collection_reclaims_a_load_only_when_it_is_too_old_to_commit(run):
+    load(run)
+    cleaner = DroppedTableCleaner(run.engine.database)
+    for _ in range(2):
+        run.wait(cleaner.resume(run.session.transaction.start_ts))
+    assert stored_keys(run) > ROWS
+    for _ in range(2):
+        run.wait(cleaner.resume(TIMESTAMP_MAX))
+    assert stored_keys(run) == 0
+    assert expect_error(run, "COMMIT").state == "40001"
+    assert LEASE_PREFIX == LEASES_PREFIX
+
+
+def test_failed_statement_undoes_its_spilled_rows(run):
+    load(run)
+    assert expect_error(run, "INSERT INTO t SELECT k + 1000, 1 / (290 - k) + 2 * k + 1 FROM t").state == "22012"
+    assert run("INSERT INTO t SELECT k + 2000, k + 1 FROM t") == ROWS, "the statement does not see its own rows"
+    run("COMMIT")
+    assert run("SELECT count(*), count(*) FILTER (WHERE k BETWEEN 1000 AND 1999) FROM t") == [(2 * ROWS, 0)]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_savepoints_agree_with_a_model(run, seed):
+    rng, model, saved = Random(seed), {}, []
+    load(run, 0)
+    for step in range(120):
+        roll, start = rng.random(), rng.randrange(100)
+        if roll < 0.5:
+            rows = {k: 1_000 * step + k for k in range(start, start + rng.randrange(1, 20))}
+            run.execute_many("INSERT INTO t VALUES (?, ?) ON CONFLICT (k) DO UPDATE SET a = excluded.a", rows.items())
+            model |= rows
+        elif roll < 0.7:
+            run("DELETE FROM t WHERE k BETWEEN ? AND ?", (start, start + 15))
+            model = {k: a for k, a in model.items() if not start <= k <= start + 15}
+        elif roll < 0.85 or not saved:
+            run(f"SAVEPOINT s{len(saved)}")
+            saved.append(dict(model))
+        else:
+            del saved[rng.randrange(len(saved)) + 1 :]
+            run(f"ROLLBACK TO s{len(saved) - 1}")
+            model = dict(saved[-1])
+        assert (
+            run("SELECT * FROM t WHERE k <= ? ORDER BY k DESC LIMIT 9", (start,))
+            == sorted((each for each in model.items() if each[0] <= start), reverse=True)[:9]
+        )
+    run("COMMIT")
+    assert run("SELECT * FROM t") == sorted(model.items())
+
+
+def test_whole_table_statements_work_at_any_size(run):
+    load(run)
+    run("COMMIT")
+    assert expect_error(run, "DELETE FROM t RETURNING k").state == "54000"
+    assert run("CREATE TABLE u AS SELECT * FROM t") == ROWS
+    run("ALTER TABLE u ADD PRIMARY KEY (a), ALTER k TYPE TEXT, ADD UNIQUE (k)")
+    assert run("SELECT a FROM u WHERE k = '7'") == [(-7,)]
+    run("BEGIN")
+    assert run("DELETE FROM t") == ROWS
+    run("ROLLBACK")
+    assert run("DELETE FROM t") == ROWS
+    run("TRUNCATE u")
+    assert stored_keys(run) <= 1, "only a counter may be left"
+
+
+def test_abandoned_index_build_leaves_nothing_for_the_next_one(run):
+    load(run)
+    run("COMMIT")
+    run("BEGIN")
+    run("CREATE INDEX i ON t (k, a)")
+    run.session.rollback()
+    run("CREATE INDEX i ON t (a, k)")
+    assert run.verify_indexes("t")["i"] == ROWS
+
+
+def test_retried_change_makes_writers_wait(run, monkeypatch):
+    load(run)
+    run("COMMIT")
+    writer, versions = run.new_session(), []
+    keep_alive = fence.Fence.keep_alive
+
+    def write_during_the_scan(self):
+        versions.append((yield from run.engine.database.get(VERSION_KEY)))
+        if len(versions) == 1:
+            yield from writer.session.execute("INSERT INTO t VALUES (-1, 1)")
+        yield from keep_alive(self)
+
+    monkeypatch.setattr(fence.Fence, "keep_alive", write_during_the_scan)
+    run("ALTER TABLE t ADD CHECK (k < 1000)")
+    assert [len(each) > VERSION_BYTES for each in versions] == [False, True]
+    assert len(run.wait(run.engine.database.get(VERSION_KEY))) == VERSION_BYTES
+
+
+def test_writer_lifts_the_fence_of_a_dead_session(run, monkeypatch):
+    monkeypatch.setattr(fence, "SILENCE_SECONDS_MAX", 0.0)
+    run(CREATE)
+    run.wait(fence.Fence(run.engine.database).raise_on(["t"]))
+    assert run("INSERT INTO t VALUES (1, 1)") == 1
+    assert len(run.wait(run.engine.database.get(VERSION_KEY))) == VERSION_BYTES

@@ -7,7 +7,6 @@
 - `transaction`: `KvTransaction`, the operations of one attempt on one keyspace.
 - `txn_state`: an attempt's timestamps, read set and write buffer, and the queries that read its snapshot.
 - `context`: the hooks through which higher packages extend a connection and its transactions.
-- `guard`: the interface of a condition on which a commit depends.
 - `savepoint`: the undo log of the write buffer.
 - `committer`: one-phase and two-phase commit, and the mapping from replies to outcomes.
 - `keyspace`: key prefixes, and the size limits of keys and values.

@@ -43,3 +43,15 @@ class CommitHook:
     def before_commit(self, transaction: "KvTransaction") -> Coro[None]:
         """Read and write in the transaction, which is about to commit. An exception prevents the commit."""
         raise NotImplementedError
+
+
+class CommitGuard:
+    """A condition that a transaction checks before it commits, and again if the commit is aborted (rule D2)."""
+
+    def verify(self, transaction: "KvTransaction") -> Coro[None]:
+        """Raise an exception unless the condition holds in the transaction's snapshot."""
+        raise NotImplementedError
+
+    def explain_abort(self, fresh: "KvTransaction") -> Coro[None]:
+        """Raise an exception in place of Aborted if the condition no longer holds in `fresh`, a new transaction."""
+        raise NotImplementedError

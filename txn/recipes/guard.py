@@ -2,7 +2,7 @@
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import COORDINATION_SPACE
-from argosy.txn.client.guard import CommitGuard
+from argosy.txn.client.context import CommitGuard
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, LockLost, Unavailable
 

@@ -9,8 +9,8 @@ has their base class, and `WORKLOADS` maps their names to them:
     cycle       cycle.py            dependent reads reorder a ring of pointers; every snapshot shows one ring
     followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
     lists       list_append.py      reads, scans and appends over several lists; strictly serializable
-    locks       recipes/locks.py    locks, semaphores and barriers; holders are exclusive, and paused ones are fenced
-    queues      recipes/queues.py   a work queue and unique ids; every item is consumed exactly once
+    locks       recipes/            locks, semaphores and barriers; holders are exclusive, and paused ones are fenced
+    queues      recipes/            a work queue and unique ids; every item is consumed exactly once
     registers   registers.py        every kind of operation on single keys; linearizable
     sets        sets.py             inserts into spans that are being scanned; no element is lost
     sql         sql.py              transfers between SQL rows, while indexes are built and dropped

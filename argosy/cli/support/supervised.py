@@ -16,9 +16,19 @@ from argosy.node.base.terminal import escape_control_chars
 FORWARDED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
 KEYBOARD_SIGNALS = (signal.SIGINT, signal.SIGQUIT)
 POLL_SECONDS = 0.02
-EXIT_NOT_EXECUTABLE = 126
-EXIT_NOT_FOUND = 127
 SIGNAL_EXIT_BASE = 128
+
+
+class CommandNotExecutable(click.ClickException):
+    """A command that exists and cannot be started. The exit status is a shell's."""
+
+    exit_code = 126
+
+
+class CommandNotFound(click.ClickException):
+    """A command that does not exist. The exit status is a shell's."""
+
+    exit_code = 127
 
 
 class SupervisedCommand:
@@ -65,9 +75,8 @@ class SupervisedCommand:
                 pass_fds=self._descriptors,
             )
         except OSError as error:
-            failure = click.ClickException(f"cannot run {escape_control_chars(self._arguments[0])}: {error.strerror}")
-            failure.exit_code = EXIT_NOT_FOUND if isinstance(error, FileNotFoundError) else EXIT_NOT_EXECUTABLE
-            raise failure from error
+            failure = CommandNotFound if isinstance(error, FileNotFoundError) else CommandNotExecutable
+            raise failure(f"cannot run {escape_control_chars(self._arguments[0])}: {error.strerror}") from error
 
     def _forward(self, signum: int, _frame: FrameType | None) -> None:
         if self._process is None:

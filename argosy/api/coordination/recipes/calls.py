@@ -76,7 +76,7 @@ class Pending(Coroutine[Any, Any, Manager], Generic[Manager]):
         """Resume the call."""
         return self._call.send(value)
 
-    def throw(self, *error: Any) -> Any:  # type: ignore[override]
+    def throw(self, *error: Any) -> Any:
         """Raise an exception in the call."""
         return self._call.throw(*error)
 

@@ -26,6 +26,8 @@ def _propagate(node: Any) -> Any:
     derived: list[Expression] = []
     # The loop also visits the predicates that it derives, so they propagate transitively.
     for conjunct in chain(list(known), derived):
+        if len(nodes.referenced_fields(conjunct)) != 1:  # Most conjuncts of a large join compare two columns.
+            continue
         for field, other in pairs:
             predicate = _transfer_predicate(conjunct, field, other)
             if predicate is not None and predicate not in known:

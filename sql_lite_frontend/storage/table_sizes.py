@@ -6,15 +6,18 @@ transaction reads without adding them to its read set. It affects only the choic
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.types import Type
 from argosy.sql.storage.catalog import Table
-from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.key_encoding import INTEGER_ZERO, decode_integer, prefix_end
 from argosy.txn.client.transaction import KvTransaction
 
 SAMPLE_ROWS = 256  # keys that are read at each end of a table
 KEY_DIGITS = 24  # bytes of a key, after the common prefix, that count for its place in the table
 ESTIMATE_MAX = 10**9
+UNKNOWN_ROWS = 1_000_000
 TABLES_MAX = 4_096  # estimates that are kept
 SIGNIFICANT_ROWS = 100  # Smaller changes never matter.
 # An estimate expires before other clients can have doubled the table at this rate, within these bounds.
@@ -52,7 +55,7 @@ class TableSizes:
             prefix = table.prefix
             validity = self._validity.get(prefix)
             if validity is None or validity.writes_left < 0 or validity.expires_at < self._now():
-                rows = yield from _estimate_rows(prefix, transaction)
+                rows = yield from _estimate_rows(table, transaction)
                 lifetime = min(max(rows / GROWTH_ROWS_PER_SECOND, LIFETIME_SECONDS_MIN), LIFETIME_SECONDS_MAX)
                 self.rows[prefix] = rows
                 self._validity[prefix] = _Validity(self._now() + lifetime, rows // 2 + SIGNIFICANT_ROWS)
@@ -61,36 +64,53 @@ class TableSizes:
         return changed
 
 
-def _estimate_rows(prefix: bytes, transaction: KvTransaction) -> Coro[int]:
+def _estimate_rows(table: Table, transaction: KvTransaction) -> Coro[int]:
+    prefix = table.prefix
     first = yield from transaction.peek_page(prefix, prefix_end(prefix), SAMPLE_ROWS, False)
     if first.resume_key is None:
         return len(first.rows)
     last = yield from transaction.peek_page(first.resume_key, prefix_end(prefix), SAMPLE_ROWS, True)
     if last.resume_key is None:
         return len(first.rows) + len(last.rows)
-    return extrapolate([key for key, _ in first.rows], [key for key, _ in reversed(last.rows)])
+    integers = len(list(takewhile(lambda each: table.columns[each].type is Type.INTEGER, table.primary_key)))
+    samples = ([key[len(prefix) :] for key, _ in rows] for rows in (first.rows, last.rows[::-1]))
+    return extrapolate(next(samples), next(samples), integers)
 
 
-def extrapolate(first: Sequence[bytes], last: Sequence[bytes]) -> int:
-    """Estimate the number of keys from the first and the last ones, assuming that those in between are as dense.
+def extrapolate(first: Sequence[bytes], last: Sequence[bytes], integers: int) -> int:
+    """Estimate the number of keys from the first and the last ones, which begin with `integers` integer columns.
 
-    A key is read as a number in which each byte is a digit. Each digit has the range of values that the samples show,
-    so that text and composite keys, which use few of the possible bytes, do not appear to have huge gaps.
+    The keys in between are assumed to be as dense as the denser sample. An estimate that is too high does less harm
+    than one that is too low, which could make a plan scan a large table instead of looking rows up.
     """
-    samples = [each for each in (first, last) if len(each) > 1]
     keys = [*first, *last]
-    if not samples:  # The pages held little but deleted rows, or ended at a range boundary.
-        return 2 * SAMPLE_ROWS
-    skip = next((at for at, (one, other) in enumerate(zip(keys[0], keys[-1], strict=False)) if one != other), 0)
-    digits = {key: key[skip : skip + KEY_DIGITS].ljust(KEY_DIGITS, b"\0") for key in keys}
-    ranges = [(min(column), max(column)) for column in zip(*digits.values(), strict=True)]
+    samples = [each for each in (first, last) if len(each) > 1]
+    if not first or not last or not samples:  # A page held little but deleted rows, or ended at a range boundary.
+        return UNKNOWN_ROWS
+    places = _places(keys, integers)
+    extent = places[keys[-1]] - places[keys[0]]
+    estimate = max(extent * (len(each) - 1) // max(1, places[each[-1]] - places[each[0]]) for each in samples)
+    return max(len(keys), min(estimate + 1, ESTIMATE_MAX))
 
-    def place(key: bytes) -> int:
-        number = 0
-        for digit, (low, high) in zip(digits[key], ranges, strict=True):
-            number = number * (high - low + 1) + digit - low
-        return number
 
-    extent = place(keys[-1]) - place(keys[0])
-    estimate = min(extent * (len(each) - 1) // max(1, place(each[-1]) - place(each[0])) for each in samples)
-    return max(len(keys), min(estimate, ESTIMATE_MAX))
+def _places(keys: Sequence[bytes], integers: int) -> dict[bytes, int]:
+    """Map the keys to numbers in the same order, without the gaps that unused values and bytes would leave.
+
+    Each leading integer is one digit, with the range that the keys show. Each further byte is one too, in the alphabet
+    of the bytes that occur.
+    """
+    places, rests = dict.fromkeys(keys, 0), {key: key for key in keys}
+    for _ in range(integers):
+        lengths = {key: 1 + abs(rest[0] - INTEGER_ZERO) for key, rest in rests.items()}
+        values = {key: decode_integer(rest[: lengths[key]]) for key, rest in rests.items()}
+        width = max(values.values()) - min(values.values()) + 1
+        places = {key: place * width + values[key] for key, place in places.items()}
+        rests = {key: rest[lengths[key] :] for key, rest in rests.items()}
+    pairs = zip(min(rests.values()), max(rests.values()), strict=False)
+    shared = len(list(takewhile(lambda pair: pair[0] == pair[1], pairs)))
+    rests = {key: rest[shared : shared + KEY_DIGITS] for key, rest in rests.items()}
+    digits = {byte: digit for digit, byte in enumerate(sorted(set(b"".join(rests.values()))))}
+    for position in range(max(map(len, rests.values()))):
+        for key, rest in rests.items():
+            places[key] = places[key] * len(digits) + (digits[rest[position]] if position < len(rest) else 0)
+    return places

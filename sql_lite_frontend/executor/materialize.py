@@ -132,7 +132,8 @@ def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback:
     def make(execution: ExecutionContext) -> Operator:
         cache = execution.materialized.get(id(node))
         if cache is None:
-            cache = execution.materialized[id(node)] = MaterializedRows(execution, source(execution), keys)
+            own = replace(execution, materialized={})  # A reference cycle would keep the temporary file open.
+            cache = execution.materialized[id(node)] = MaterializedRows(own, source(own), keys)
         return MaterializeOperator(execution, cache, tuple(value(execution.params) for value in values), fallback)
 
     return make

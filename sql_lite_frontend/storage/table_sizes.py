@@ -11,7 +11,7 @@ from itertools import takewhile
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.types import Type
 from argosy.sql.storage.catalog import Table
-from argosy.sql.storage.key_encoding import INTEGER_ZERO, decode_integer, prefix_end
+from argosy.sql.storage.key_encoding import ESCAPED_ONE, ESCAPED_ZERO, INTEGER_ZERO, decode_integer, prefix_end
 from argosy.txn.client.transaction import KvTransaction
 
 SAMPLE_ROWS = 256  # keys that are read at each end of a table
@@ -84,7 +84,8 @@ def extrapolate(first: Sequence[bytes], last: Sequence[bytes], integers: int) ->
     than one that is too low, which could make a plan scan a large table instead of looking rows up.
     """
     keys = [*first, *last]
-    samples = [each for each in (first, last) if len(each) > 1]
+    # The inner halves are more typical than the very first and last keys.
+    samples = [each for each in (first[len(first) // 2 :], last[: len(last) // 2]) if len(each) > 1]
     if not first or not last or not samples:  # A page held little but deleted rows, or ended at a range boundary.
         return UNKNOWN_ROWS
     places = _places(keys, integers)
@@ -106,6 +107,7 @@ def _places(keys: Sequence[bytes], integers: int) -> dict[bytes, int]:
         width = max(values.values()) - min(values.values()) + 1
         places = {key: place * width + values[key] for key, place in places.items()}
         rests = {key: rest[lengths[key] :] for key, rest in rests.items()}
+    rests = {key: rest.replace(ESCAPED_ZERO, b"\0").replace(ESCAPED_ONE, b"\1") for key, rest in rests.items()}
     pairs = zip(min(rests.values()), max(rests.values()), strict=False)
     shared = len(list(takewhile(lambda pair: pair[0] == pair[1], pairs)))
     rests = {key: rest[shared : shared + KEY_DIGITS] for key, rest in rests.items()}

@@ -22,7 +22,7 @@ from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
 BUILD_COST, PROBE_COST, OUTPUT_COST = 1.0, 0.4, 0.4  # per row of the right side, the left side and the result
-REQUIRED_SHARE, REQUIRED_SAVING = 0.85, 2_000  # by how much another order must beat the written one
+REQUIRED_SHARE, REQUIRED_SAVING = 0.15, 2_000  # by how much another order must beat the written one
 ALL_STARTS_MAX = 12  # With more inputs, only some are tried as the first.
 
 
@@ -112,7 +112,8 @@ class OrderSearch:
             starts = [*starts[:2], starts[-1]]
         written = self._complete(pinned[0] if pinned else 0, as_written=True)
         best = min((self._complete(each, as_written=False) for each in starts), key=lambda each: each.cost)
-        return best.order if best.cost < written.cost * REQUIRED_SHARE - REQUIRED_SAVING else written.order
+        saving = written.cost - best.cost
+        return best.order if saving > max(written.cost * REQUIRED_SHARE, REQUIRED_SAVING) else written.order
 
     def _complete(self, first: int, as_written: bool) -> PartialOrder:
         state = PartialOrder((first,), 1 << first, self._rows[first], self._read[first])

@@ -32,7 +32,8 @@ def test_random_queries_match_sqlite(run, kind, batch_size, monkeypatch, request
     """With small batches, every operator also spills, and joins take the cheapest order however little it saves."""
     if batch_size:
         monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", TINY_MEMORY)
-        monkeypatch.setattr(order, "REQUIRED_SAVING", float("-inf"))
+        monkeypatch.setattr(order, "REQUIRED_SAVING", 0)
+        monkeypatch.setattr(order, "REQUIRED_SHARE", 0)
     for number in range(request.config.getoption("--examples") or DATA_SETS):
         generator = AnalyticGenerator(Random(f"{batch_size} {number}"))
         with closing(DatabasePair(run)) as pair:

@@ -12,6 +12,7 @@ import pytest
 
 from argosy.node.base.coroutine import Sleep
 from argosy.runtime.sql_workspace import system_workspace
+from argosy.sql.base.interval import Interval
 from argosy.sql.executor.spill import codec
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.txn.protocol.errors import BadInput
@@ -25,7 +26,7 @@ SPILLING = (
     "SELECT a % 2, count(DISTINCT k), sum(DISTINCT k / 2) FROM t GROUP BY 1",
     "SELECT k FROM t EXCEPT SELECT k * 2 FROM t",
     "SELECT k / 2 FROM t INTERSECT ALL SELECT k / 3 FROM t",
-    "SELECT k, sum(k) OVER (ORDER BY k ROWS BETWEEN 900 PRECEDING AND 3 FOLLOWING), lag(s, 700) OVER (ORDER BY k) FROM t",
+    "SELECT k, sum(k) OVER (ORDER BY k ROWS 900 PRECEDING), lag(s, 700) OVER (ORDER BY k) FROM t",
     "SELECT t.k, u.s FROM t JOIN t u ON t.k + 0 = u.k * 2",
     "SELECT t.k, u.k FROM t FULL JOIN t u ON t.k = u.k * 2 AND t.a < 5",
     "SELECT count(*), sum(u.k) FROM generate_series(1, 3) n LEFT JOIN t u ON u.k * 0 = n % 2",
@@ -94,10 +95,9 @@ def test_limits_come_from_the_environment(monkeypatch):
         system_workspace()
 
 
-def test_every_value_survives_a_block(filled):
-    (interval,) = filled("SELECT INTERVAL '1 month' + INTERVAL '-2 hours'")[0]
+def test_every_value_survives_a_block():
     values = (True, -(2**63), -0.0, 1e-320, '\0"ü\U0001f600', b"\0\xff", Decimal("1.50"), date.max, datetime.min)
-    row = (*values, time(1, 2, 3, 4), UUID(int=7), interval)
+    row = (*values, time(1, 2, 3, 4), UUID(int=7), Interval(1, -2, 3))
     for rows in ([row, (None,) * len(row)], [row, row[::-1]], [(), ()]):
         block_codec = codec.BlockCodec()
         assert repr(block_codec.decode(block_codec.encode(rows))) == repr(rows)

@@ -15,12 +15,12 @@ The life of a statement
    are cached under that version.
 3. Bind and plan. Names become fields, every expression gets a type, and the clauses become a plan tree. There are few
    implicit casts: numbers and dates widen, and a text literal or parameter converts to DATE or TIMESTAMP.
-4. Optimize. Rewrite rules run in a fixed order. There are no statistics, so a plan depends only on the statement, the
-   primary keys and the indexes.
+4. Optimize. Rewrite rules run in a fixed order. A plan depends on the statement, the keys and indexes, and for joins on
+   estimated table sizes. It is made again when one of those sizes has doubled or halved.
 5. Compile. Expressions and row decoders become Python functions. They are built as Python syntax trees with generated
    names, so no user text is ever compiled. The result is cached by text and parameter types under the catalog version.
 6. Execute. Operators pull batches of rows from their inputs, and the result streams from the statement's snapshot. An
-   operator that holds more than `OPERATOR_MEMORY_MAX` fails with 53200; nothing spills to disk.
+   operator that holds more than `OPERATOR_MEMORY_MAX` continues in temporary files, which the host supplies.
 
 A write buffers its changes and passes them to the transaction only when all of them are known and checked. A failed
 statement therefore changes nothing, and no statement sees its own writes.

@@ -15,9 +15,10 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.operators import ExecutionContext, MemoryBudget, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowIndex
-from argosy.sql.executor.subquery import DEFERRED_ERROR_CLASSES
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection, compile_scalar
 from argosy.sql.planner import plan
+
+CANCELLED = "57014"
 
 
 class MaterializedRows:
@@ -45,7 +46,7 @@ class MaterializedRows:
                 return
             keys = self._keys(rows, self._execution.params)
         except SqlError as error:
-            if error.state[:2] not in DEFERRED_ERROR_CLASSES:
+            if error.state == CANCELLED:
                 raise
             self._abandon()
             return

@@ -113,7 +113,9 @@ class FrameAggregate:
         self._input = compile_aggregate_input(aggregate, fields)
         self._new_state = accumulator_factory(aggregate)
         slides = (frame.start.offset is not None or not frame.start.direction) and not frame.exclude
-        self._new_sliding = _sliding_factory(aggregate) if slides and not aggregate.distinct else None
+        self._new_sliding = (
+            _sliding_factory(aggregate) if slides and not aggregate.distinct and not aggregate.order else None
+        )
 
     def __call__(self, partition: Partition) -> Iterator[Any]:
         """Yield the result for each row of the partition, and BUSY in between."""

@@ -553,5 +553,12 @@ class Pragma:
     location: int = -1
 
 
+@dataclass(frozen=True, slots=True)
+class ForeignKeyCheck:
+    """A PRAGMA foreign_key_check, of all tables if `table` is None."""
+
+    table: TableName | None
+
+
 SubtransactionStmt = Savepoint | Release | RollbackTo | SetTransaction
 SettingStmt = Set | Reset | ShowSetting | Pragma

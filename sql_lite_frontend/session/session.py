@@ -33,7 +33,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, ArgosyError, Unavailable
 
 T = TypeVar("T")
-READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints
+READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck
 PointQuery = tuple[Schema, Executable, bytes]
 
 

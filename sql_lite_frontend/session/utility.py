@@ -16,7 +16,7 @@ from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.schema_changes import change_schema
-from argosy.sql.statements.definition.foreign_keys import set_constraints
+from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
@@ -44,6 +44,9 @@ def execute_utility(
             rows = yield from execute_show(statement, engine.database.router, schema, transaction)
             columns = SHOW_COLUMNS[statement.subject]
             return Result(tuple(columns), first_batch=rows, column_types=tuple(columns.values()))
+        case ast.ForeignKeyCheck(table):
+            rows = yield from find_orphans(table, schema, transaction)
+            return Result(tuple(ORPHAN_COLUMNS), first_batch=rows, column_types=tuple(ORPHAN_COLUMNS.values()))
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)
             return Result(())

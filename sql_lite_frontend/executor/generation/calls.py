@@ -21,6 +21,7 @@ from argosy.sql.storage.counters import sequence_counter
 
 T = TypeVar("T")
 RESTARTS_MAX = 1_000
+EXACT_CYCLE_VALUES = 256  # A statement that draws more from a sequence with CYCLE may leave a gap.
 SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
 
 
@@ -33,7 +34,10 @@ class _Wait(Exception):
 
 @dataclass(slots=True)
 class _Drawn:
-    """The values that a statement has drawn from one sequence, of which this attempt has used the first `used`."""
+    """The values that a statement has drawn from one sequence, of which this attempt has used the first `used`.
+
+    `last_range` holds the consecutive values at their end.
+    """
 
     sequence: Sequence
     values: list[int] = field(default_factory=list)
@@ -102,10 +106,15 @@ class SessionCalls:
         yield from self._apply_moves()
         count = 1 if len(drawn.values) < SINGLE_DRAWS else 3 * len(drawn.values)
         counter, goal = sequence_counter(drawn.sequence), len(drawn.values) + count
-        # A short answer is the end of a block, or the end of the sequence, which is an error only if it is passed.
-        while len(drawn.values) == drawn.used or (len(drawn.values) < goal and counter.has_after(drawn.values[-1])):
-            drawn.last_range = yield from self._state.session.counters.take(counter, goal - len(drawn.values))
-            drawn.values += drawn.last_range
+        # Drawing ahead stops at the end of the sequence. Values from beyond a wrap-around could not be put back.
+        may_wrap = counter.cycle and len(drawn.values) >= EXACT_CYCLE_VALUES
+        while len(drawn.values) == drawn.used or (
+            len(drawn.values) < goal and (may_wrap or counter.has_after(drawn.values[-1]))
+        ):
+            values = yield from self._state.session.counters.take(counter, goal - len(drawn.values))
+            drawn.values += values
+            continues = drawn.last_range and drawn.last_range[-1] + values.step == values.start
+            drawn.last_range = range(drawn.last_range.start, values.stop, values.step) if continues else values
 
     def _apply_moves(self) -> Coro[None]:
         for sequence, value, used in self._moves[self._moves_done :]:

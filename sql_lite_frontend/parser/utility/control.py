@@ -133,7 +133,7 @@ def _show(reader: TokenReader) -> ast.ShowSetting | None:
     return None if name is None else ast.ShowSetting(name)
 
 
-def _pragma(reader: TokenReader) -> ast.Pragma:
+def _pragma(reader: TokenReader) -> ast.Pragma | ast.ForeignKeyCheck:
     reader.expect("PRAGMA")
     reader.accept("MAIN", ".")
     location, name, value = reader.location, reader.name().lower(), None
@@ -142,6 +142,8 @@ def _pragma(reader: TokenReader) -> ast.Pragma:
     elif reader.accept("("):
         value = _value(reader)
         reader.expect(")")
+    if name == "foreign_key_check":
+        return ast.ForeignKeyCheck(None if value is None else ast.TableName(value, value, location))
     return ast.Pragma(name, value, location)
 
 

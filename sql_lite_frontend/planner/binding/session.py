@@ -44,7 +44,8 @@ def bind_session_function(
     arguments = [assignment_cast(each, kind, name, location) for each, kind in zip(args, types, strict=False)]
 
     def call(context: Environment, *values: Any) -> Any:
-        assert context.session is not None, "a statement that uses the session must run through SessionCalls"
+        if context.session is None:  # This is a default that an action or a schema change evaluates.
+            raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
         return getattr(context.session, name)(*values)
 
     nullable = signature.nullable or any(each.nullable for each in arguments)

@@ -1,19 +1,29 @@
-"""The definition of foreign keys, the check of existing rows, and SET CONSTRAINTS."""
+"""The definition of foreign keys, the checks of existing rows, and SET CONSTRAINTS."""
 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import FOREIGN_KEYS_MAX
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.operators import MemoryTracker
 from argosy.sql.executor.references.enforcement import enforces_foreign_keys, run_deferred_checks
-from argosy.sql.executor.references.links import Link, referenced_key, scan_table
+from argosy.sql.executor.references.links import Link, referenced_key, scan_table, table_links
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.statements.table import column_positions
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
+from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.txn.client.transaction import KvTransaction
+
+ORPHAN_COLUMNS = {
+    "table": TypeInfo(Type.TEXT),
+    "rowid": TypeInfo(Type.INTEGER, nullable=True),
+    "parent": TypeInfo(Type.TEXT),
+    "fkid": TypeInfo(Type.INTEGER),
+}
 
 
 def add_foreign_key(table: Table, definition: ast.ForeignKeyDef, state: TransactionState) -> Coro[Table]:
@@ -79,6 +89,35 @@ def has_references(child: Table, key: ForeignKey, transaction: KvTransaction) ->
         return any(None not in link.value_of(row) for row in link.decode_children(pairs, ()))
 
     return (yield from scan_table(child, transaction, is_referencing))
+
+
+def find_orphans(name: ast.TableName | None, schema: Schema, transaction: KvTransaction) -> Coro[Rows]:
+    """Execute PRAGMA foreign_key_check: return ORPHAN_COLUMNS for each row that has no parent. Raises 42P01."""
+    tables = [each for each in (yield from all_tables(transaction)) if name is None or each.name == name.name]
+    if name is not None and not tables:
+        raise SqlError("42P01", f"table {name.name[:80]} does not exist", name.location, UNKNOWN_TABLE_HINT)
+    orphans, memory = Rows(), MemoryTracker("the result of foreign_key_check")
+    for table in tables:
+        key, *other_keys = table.primary_key
+        has_row_id = not other_keys and table.columns[key].type is Type.INTEGER
+        for number, link in enumerate((yield from table_links(table, schema, transaction)).to_parents):
+            start: bytes | None = table.prefix
+            while start is not None:
+                page = yield from transaction.scan_page(start, prefix_end(table.prefix))
+                rows = yield from _rows_without_parent(link, link.decode_children(page.rows, ()), transaction)
+                found = [(table.name, row[key] if has_row_id else None, link.key.parent, number) for row in rows]
+                memory.add(found)
+                orphans += found
+                start = page.resume_key
+    return orphans
+
+
+def _rows_without_parent(link: Link, rows: Rows, transaction: KvTransaction) -> Coro[Rows]:
+    values = dict.fromkeys(map(link.value_of, rows))
+    missing = set((yield from link.without_parent([each for each in values if None not in each], transaction)))
+    if link.key.match_full:
+        missing.update(each for each in values if 0 < each.count(None) < len(each))
+    return [row for row in rows if link.value_of(row) in missing]
 
 
 def set_constraints(statement: ast.SetConstraints, schema: Schema, state: TransactionState) -> Coro[None]:

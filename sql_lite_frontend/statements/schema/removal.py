@@ -7,6 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Drop, Truncate
+from argosy.sql.statements.definition.foreign_keys import has_references
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.storage import discard_storage, empty_table
@@ -38,17 +39,24 @@ def drop(context: SchemaContext, statement: Drop) -> Coro[None]:
         if kind == "view":
             yield from drop_view(context, each.name)
         else:
-            table = yield from _drop_table(context, each, names, statement.cascade)
+            table = yield from _drop_table(context, each, names, statement)
             sequences += [column.sequence for column in table.columns if column.sequence]
     for name in sequences:
         yield from drop_sequence(name, statement.cascade, context.state, context.rng)
 
 
-def _drop_table(context: SchemaContext, name: ast.TableName, dropped: Container[str], cascade: bool) -> Coro[Table]:
-    """Drop a table. With foreign keys off, those that reference it stay, as SQLite's way to rebuild a table needs."""
+def _drop_table(context: SchemaContext, name: ast.TableName, dropped: Container[str], statement: Drop) -> Coro[Table]:
+    """Drop a table. With foreign keys off, those that reference it stay, as SQLite's way to rebuild a table needs.
+
+    With IF EXISTS, those that no row uses stay too, because SQLite's scripts drop their tables in any order.
+    """
+    cascade = statement.cascade
     if cascade or context.state.enforces_foreign_keys:
         references = yield from context.schema.referencing(context.transaction, name.name)
         outside = [each for each in references if each.child.name not in dropped]
+        for each in list(outside) if statement.if_exists and not cascade else ():
+            if not (yield from has_references(*each, context.transaction)):
+                outside.remove(each)
         yield from drop_references(context, outside, cascade, f"drop table {name.name}", name.location)
     table = yield from context.table(name)
     delete_table(table, context.transaction, context.rng)

@@ -34,7 +34,11 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
-    "sqlglot": ("sql_lite_frontend/parser/parser.py", "sql_lite_frontend/parser/expression.py"),
+    "sqlglot": (
+        "sql_lite_frontend/parser/parser.py",
+        "sql_lite_frontend/parser/conversion.py",
+        "sql_lite_frontend/parser/dialect/*",
+    ),
     "airportsdata": ("bench/*",),
     "mypy_extensions": ("node/*", "ranges/*", "txn/*"),
     "setuptools": ("argosy/building/*",),
@@ -104,8 +108,9 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "time": ("node/base/clock.py", "bench/*"),
     "datetime": (
         "node/base/clock.py",
-        "sql_lite_frontend/base/values.py",
-        "sql_lite_frontend/functions/date_time.py",
+        "sql_lite_frontend/base/*",
+        "sql_lite_frontend/functions/*",
+        "sql_lite_frontend/executor/spill/codec.py",
         "sql_lite_frontend/storage/key_encoding.py",
         "argosy/dbapi/types.py",
         SHELL,
@@ -118,7 +123,13 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "secrets": (),
-    "uuid": ("argosy/api/mapping/keys.py",),  # only the type; it generates none
+    "uuid": (  # only the type; none of these modules calls its generators
+        "argosy/api/mapping/keys.py",
+        "sql_lite_frontend/base/values.py",
+        "sql_lite_frontend/functions/environment.py",
+        "sql_lite_frontend/storage/*_encoding.py",
+        "sql_lite_frontend/executor/spill/codec.py",
+    ),
     # modules that can execute data as code, and another database
     "pickle": (),
     "shelve": (),

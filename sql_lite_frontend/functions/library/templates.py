@@ -20,7 +20,7 @@ NAME_WIDTH = 9  # Without FM, the full names of months and days are padded to th
 
 # The width and the value of each numeric pattern.
 _NUMBERS: dict[str, tuple[int, Callable[[datetime], int]]] = {
-    **{"Y" * width: (width, lambda dt, width=width: dt.year % 10**width) for width in (1, 2, 3, 4)},  # type: ignore[misc]
+    **{"Y" * width: (width, lambda dt, width=width: dt.year % 10**width) for width in (1, 2, 3, 4)},
     "IYYY": (4, lambda dt: dt.isocalendar().year),
     "CC": (2, lambda dt: (dt.year + 99) // 100),
     "Q": (1, lambda dt: (dt.month + 2) // 3),
@@ -40,7 +40,7 @@ _NUMBERS: dict[str, tuple[int, Callable[[datetime], int]]] = {
     "SSSS": (1, lambda dt: temporal.time_to_micros(dt.time()) // 10**6),
     "MS": (3, lambda dt: dt.microsecond // 1000),
     "US": (6, lambda dt: dt.microsecond),
-    **{f"FF{n}": (n, lambda dt, n=n: dt.microsecond // 10 ** (6 - n)) for n in range(1, 7)},  # type: ignore[misc]
+    **{f"FF{n}": (n, lambda dt, n=n: dt.microsecond // 10 ** (6 - n)) for n in range(1, 7)},
 }
 _WORDS: dict[str, Callable[[datetime], str]] = {
     "MONTH": lambda dt: MONTH_NAMES[dt.month - 1].ljust(NAME_WIDTH),

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 from sqlglot import exp, parser
-from sqlglot.tokens import TokenType
+from sqlglot.tokenizer_core import TokenType
 
 from argosy.sql.base.interval import UNITS
 from argosy.sql.parser.dialect.type_names import read_type

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 
-from sqlglot.tokens import Token, TokenType
+from sqlglot.tokenizer_core import Token, TokenType
 
 from argosy.sql.base.lexical import find_quoted
 
@@ -18,7 +18,7 @@ def tokenize(text: str, plain_tokenize: Callable[[str], list[Token]]) -> list[To
     Each unusual quotation is masked by a plain one of the same length, so all positions stay valid for `text`.
     """
     quotations = {each.start: each for each in find_quoted(text)}
-    parts, end = [], 0
+    parts, end = list[str](), 0
     for each in quotations.values():
         # The space keeps the closing quote from forming a doubled one with a quote that follows.
         quote, inside = '"' if each.is_name else "'", _NOT_LINE_BREAK.sub("_", text[each.start + 1 : each.end - 1])

@@ -3,7 +3,7 @@
 from typing import Any
 
 from sqlglot import exp
-from sqlglot.tokens import TokenType
+from sqlglot.tokenizer_core import TokenType
 
 from argosy.sql.base.declared import REFUSED_TYPE_NAMES, TYPE_NAMES
 

@@ -125,7 +125,7 @@ CLOCK_FORMS: dict[str, EnvironmentForm] = {
     **{
         name: _clock_form(name, Type.TIMESTAMPTZ, partial(_reading, name, seconds))
         for name, seconds in (
-            ("statement_timestamp", attrgetter("statement_time")),
+            ("statement_timestamp", lambda each: each.statement_time),
             ("clock_timestamp", sources.present_time),
         )
     },

@@ -1,7 +1,5 @@
 """Tests that the errors for common mistakes suggest an alternative that works."""
 
-from uuid import uuid4
-
 import pytest
 
 from tests.sql.support.sync_session import expect_error
@@ -23,45 +21,30 @@ from tests.sql.support.sync_session import expect_error
         ("SET x = 1", (), "the setting x is not supported (line 1, column 5)"),
         ("COMMIT PREPARED 'a'", (), "COMMIT PREPARED is not supported"),
         ("UPDATE OR IGNORE t SET v = 'a'", (), "Expected table name near 'OR'"),
-        (
-            "CREATE TABLE u (k INTEGER PRIMARY KEY, v TIMESTAMP DEFAULT CURRENT_TIMESTAMP)",
-            (),
-            "; clock functions are not supported",
-        ),
-        ("SELECT now()", (), "; clock functions are not supported"),
-        ("SELECT CURRENT_DATE", (), "use a parameter or write DATE '2024-02-29'"),
+        ("CREATE TABLE u (v TIMESTAMP CHECK (v < now()))", (), "; store the value in a column"),
         ("SELECT month(DATE '2024-02-29')", (), "; use EXTRACT(MONTH FROM x)"),
-        ("SELECT to_char(DATE '2024-02-29', 'YYYY-MM')", (), "; use STRFTIME('%Y-%m', x)"),
-        ("SELECT to_date('29/02/2024', 'DD/MM/YYYY')", (), "; use CAST(x AS DATE) on text like 2024-02-29"),
+        ("SELECT date_format(DATE '2024-02-29', '%Y')", (), "; use STRFTIME('%Y-%m', x)"),
+        ("SELECT array_agg(k) FROM t", (), "; use JSON_AGG"),
         ("SELECT CAST('1,234.50' AS NUMERIC)", (), "; use the format 1234.50; REPLACE(x, ',', '') removes commas"),
         ("SELECT len(v) FROM t", (), "; use LENGTH(x)"),
         ("SELECT IF(k = 1, 2, 3) FROM t", (), "; use IIF(x, y, z)"),
         ("CREATE TABLE u (k INTEGER PRIMARY KEY, v MONEY)", (), "; use NUMERIC(10, 2)"),
         ("SELECT v, count(*) AS n FROM t GROUP BY v HAVING n > 1", (), "; an output alias cannot be used here"),
         ("SELECT * FROM t WHERE k IN ?", ([1, 2],), "; use IN (?, ?, …) with one ? for each value"),
-        (
-            "SELECT TIMESTAMP '2024-02-29T12:30:00Z'",
-            (),
-            "TIMESTAMP value; use the format 2024-02-29 12:30:00, in UTC and without a time zone",
-        ),
+        ("SELECT TIMESTAMP '2024-02-29T12:30:00+02'", (), "in UTC and without a time zone, or cast to TIMESTAMPTZ"),
         ("SELECT 'K\udce4se'", (), "invalid UTF-8 or an unpaired surrogate (line 1, column 10)"),
-        ("SELECT DATE '2024/02/29'", (), "DATE value; use the format 2024-02-29"),
+        ("SELECT DATE '29/02/2024'", (), "DATE value; use the format 2024-02-29"),
         ("SELECT rank() FROM t", (), "; write rank(…) OVER"),
         ("SELECT k FROM t WHERE rank() OVER () = 1", (), "; compute it in a subquery"),
         ("DELETE FROM t JOIN t u ON t.k = u.k", (), "; in UPDATE or DELETE, use WHERE EXISTS"),
-        ("CREATE TABLE u AS SELECT 1", (), "followed by INSERT INTO … SELECT"),
-        ("SELECT INTERVAL '1 day' * 2", (), "; an interval can only follow + or -, as in"),
-        ("SELECT TIMESTAMP '2020-01-01' - TIMESTAMP '2020-01-01'", (), "use EXTRACT(EPOCH FROM …) to get seconds"),
+        ("SELECT 1e999", (), "; REAL has no infinity"),
+        ("SELECT TIMESTAMP '2020-01-01' - 1", (), "use EXTRACT(EPOCH FROM …) to get seconds"),
         ("SELECT lenght(v) FROM t", (), "; did you mean length?"),
         ("SELECT ?", 5, "pass a single value as a tuple, such as (5,)"),
-        (
-            "SELECT ?",
-            (uuid4(),),
-            "UUID; supported types are None, bool, int, float, Decimal, str, bytes, date, datetime",
-        ),
+        ("SELECT ?", (1j,), "complex; supported types are None, bool, int, float, Decimal, str, bytes, date"),
         ("SELECT ?", (float("nan"),), "NaN is not a valid REAL value; use NULL (None in Python)"),
-        ("SELECT k FROM public.t", (), "a schema-qualified table name is not supported (line 1, column 15); write"),
-        ("CREATE TABLE u (k INTEGER PRIMARY KEY, v LONGTEXT)", (), "type LONGTEXT is not supported (line"),
+        ("SELECT k FROM other.t", (), "schema other is not supported (line 1, column 15); there is one schema"),
+        ("CREATE TABLE u (k INTEGER PRIMARY KEY, v TEXT[])", (), "; use a JSON array"),
         ("CREATE TABLE u (k INTEGER PRIMARY KEY, v)", (), "column v has no type (line 1, column 40)"),
         ("SELECT k FROM t WHERE k =", (), "incomplete clause or expression near '=' (line 1, column 25)"),
         (
@@ -77,9 +60,9 @@ from tests.sql.support.sync_session import expect_error
             "; list the tables with SHOW TABLES; a name with upper-case letters needs double quotes",
         ),
         ("SELECT k FROM t WHERE v = 'a' AND k", (), "not INTEGER (line 1, column 35); use a comparison"),
-        ("SELECT date('now')", (), "DATE value; clock functions are not supported"),
-        ("SELECT datetime('2024-02-29', '-1 day')", (), "; to shift a date, write x + INTERVAL '1 month'"),
-        ("SELECT k FROM t ORDER BY v COLLATE NOCASE", (), "; use LOWER(x) or ILIKE"),
+        ("SELECT CAST(? AS DATE)", ("now",), "DATE value; use now()"),
+        ("SELECT datetime('2024-02-29', 'yesterday')", (), "; use, for example, '-7 days'"),
+        ("SELECT k FROM t GROUP BY v COLLATE NOCASE", (), "to ignore case, use LOWER(x)"),
         ("SELECT v + 'a' FROM t", (), "; arithmetic requires numbers; use || to concatenate text"),
         ("DELETE FROM t ORDER BY k LIMIT 1", (), "; use DELETE … WHERE k IN (SELECT"),
         (
@@ -97,5 +80,5 @@ def test_error_suggests_an_alternative(run, text, parameters, expected):
 
 
 def test_unknown_function_gets_no_unrelated_suggestion(run):
-    error = expect_error(run, "SELECT median(1)")
+    error = expect_error(run, "SELECT kurtosis(1)")
     assert str(error).endswith("(line 1, column 8); list the functions with \\df in argosy sql")

@@ -94,7 +94,7 @@ def test_subclass_value_is_stored_as_its_base_type(connect, value, stored):
 
 @pytest.mark.parametrize(
     "value",
-    [FloatSubclass("nan"), NotATime(1, 1, 1), DatetimeSubclass(2024, 1, 1, tzinfo=dt.UTC), StrSubclass("\ud800")],
+    [FloatSubclass("nan"), NotATime(1, 1, 1), dt.time(tzinfo=dt.UTC), StrSubclass("\ud800")],
 )
 def test_invalid_subclass_value_is_rejected(connect, value):
     connection = connect()

@@ -111,10 +111,9 @@ def test_with_query_counts_at_each_use():
     [
         ("SELECT a FROM t UNION BY NAME SELECT 2", "BY NAME in UNION", (1, 8)),
         ("SELECT * FROM t, LATERAL (SELECT 1) AS v", "LATERAL in FROM", (1, 34)),
-        ("SELECT string_agg(a, ',' ORDER BY b) FROM t", "ORDER", (1, 22)),
-        ("SELECT a * INTERVAL '1' DAY FROM t", "INTERVAL", (1, 21)),
+        ("SELECT sum(a) WITHIN GROUP (ORDER BY b) FROM t", "WITHIN GROUP", (1, 8)),
         ("INSERT INTO t VALUES (1) RETURNING a INTO b", "INTO in RETURNING", (1, 43)),
-        ("CREATE TABLE t (a CHAR(20) PRIMARY KEY)", "type CHAR(20)", (1, 17)),
+        ("CREATE TABLE t (a TIMETZ PRIMARY KEY)", "type TIMETZ", (1, 17)),
         ("CREATE TABLE t (a INTEGER PRIMARY KEY, b INTEGER CHECK (b > (SELECT 1)))", "a subquery in CHECK", (1, 69)),
         ("CREATE TABLE t (a INTEGER PRIMARY KEY, CHECK (a IN (SELECT 1)))", "a subquery in CHECK", (1, 60)),
         ("CREATE TABLE t (a INTEGER PRIMARY KEY, CHECK (a > ?))", "a parameter in CHECK", (1, 51)),
@@ -158,7 +157,7 @@ def test_statement_unknown_to_sqlglot_is_rejected_without_logging(caplog):
 
 
 def test_syntax_errors_have_a_position():
-    assert parse_error("SELECT a FROM t WHERE a ~ b").state == "42601"
+    assert parse_error("SELECT a FROM t WHERE a ~").state == "42601"
     assert parse_error("SELECT 1; SELECT 2").position == (1, 11)
     assert parse_error("SELECT 'abc").state == "42601"
     assert parse_error("CREATE DEFAULT LIKE t (a INTEGER PRIMARY KEY)").state == "42601"

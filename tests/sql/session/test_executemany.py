@@ -173,14 +173,9 @@ def test_statement_is_planned_once_for_all_rows(table, monkeypatch):
     assert [name for name, _ in cached] == [text]
 
 
-def test_timestamp_with_time_zone_is_rejected(table):
+def test_timestamp_with_time_zone_is_stored_in_utc(table):
     table("CREATE TABLE u (k INTEGER PRIMARY KEY, at TIMESTAMP, day DATE)")
     timestamp = dt.datetime(2024, 2, 29, 12)
-    assert (
-        error_state(table, "INSERT INTO u VALUES (?, ?, NULL)", [(1, timestamp), (2, timestamp.replace(tzinfo=dt.UTC))])
-        == "22023"
-    )
-    assert (
-        table.execute_many("INSERT INTO u VALUES (?, ?, ?)", [(1, timestamp, timestamp.date()), (2, None, None)]) == 2
-    )
+    aware = timestamp.replace(hour=14, tzinfo=dt.timezone(dt.timedelta(hours=2)))
+    assert table.execute_many("INSERT INTO u VALUES (?, ?, ?)", [(1, aware, timestamp.date()), (2, None, None)]) == 2
     assert table("SELECT at, day FROM u ORDER BY k") == [(timestamp, timestamp.date()), (None, None)]

@@ -107,6 +107,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     # time and randomness
     "time": ("node/base/clock.py", "bench/*"),
     "datetime": (
+        "bench/scenarios/local/tpch/*",
         "node/base/clock.py",
         "sql_lite_frontend/base/*",
         "sql_lite_frontend/functions/*",

@@ -64,7 +64,7 @@ def merge_runs(runs: Sequence[Iterator[Rows]], order: RowOrder) -> Iterator[Rows
         for number, (rows, run) in enumerate(loaded):
             count = (bisect_right if number <= first else bisect_left)(rows, bound, key=order.key)
             output += rows[:count]
-            if rest := rows[count:] or next(run, None):
+            if rest := rows[count:] or next(run, Rows()):
                 remaining.append((rest, run))
         loaded = remaining
         order.sort(output)

@@ -32,7 +32,9 @@ def _factor_node(node: Any) -> Any:
         for each in split_conjuncts(node.condition)
         for part in (_factor(each, inputs) if _is_or(each) else (each,))
     )
-    return replace(node, condition=conjoin(*parts))
+    condition = conjoin(*parts)
+    assert condition is not None, "factoring must leave a conjunct"
+    return replace(node, condition=condition)
 
 
 def _is_or(expression: Expression) -> bool:

@@ -107,7 +107,7 @@ def _arithmetic(name: str, left: Expression, right: Expression, location: int) -
     if sql_type is Type.NULL:
         return Constant(None, Type.INTEGER)
     if sql_type not in NUMBER_TYPES:
-        if sql_type in (*TEMPORAL_TYPES, Type.TIME, Type.INTERVAL):
+        if {left.type, right.type} & {*TEMPORAL_TYPES, Type.TIME, Type.INTERVAL}:
             hint = "add an interval such as INTERVAL '1 hour', or use EXTRACT(EPOCH FROM …) to get seconds"
         else:
             hint = "arithmetic requires numbers; use || to concatenate text"

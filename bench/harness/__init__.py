@@ -4,7 +4,9 @@ Load comes from a generator that speaks the wire protocol, or from `runner`, whi
 application would and therefore needs more CPU. Both verify every reply.
 
 - `cluster`: a cluster of node processes on loopback.
-- `etcd`: a three-member etcd cluster as a baseline, loaded by h2load.
+- `admin`: admin requests to a cluster.
+- `cpu_cap`: a fixed CPU share for each server.
+- `etcd`: an etcd cluster as a baseline, loaded by h2load.
 - `processes`: CPU and memory accounting from /proc, free ports and cleanup.
 - `runner`: closed and open loops that run workloads through the client library.
 - `compiled_build`: the switch to the mypyc build in a clone.

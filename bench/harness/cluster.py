@@ -6,29 +6,23 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import TypeVar
 
+from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.processes import free_ports, kill_and_clean_up
 from argosy.bench.results.errors import BenchFailed
-from argosy.cli.support.admin_client import AdminSession, list_ranges
-from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.errors import NodeError
-from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, ListNodes, NodeStatus, RangeStatus
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
-from argosy.runtime import remote
 from argosy.txn.protocol.errors import Unavailable
 
 START_SECONDS_MAX = 90.0  # Nine nodes need 30 s on a slow processor.
 POLL_SECONDS = 0.05
-BACKOFF_SECONDS_MAX = 2.0  # The longest delay between attempts at the same split.
-REQUEST_TIMEOUT_SECONDS = 10.0
 LOG_TAIL_LINES = 40  # Log lines printed per node when a measurement fails.
-CONCURRENT_SPLITS = 64
 SETTLE_POLL_SECONDS = 0.25
 STABLE_SECONDS = 5.0  # Longer than a range's cooldown between two moves.
 SETTLE_SECONDS_MAX = 90.0
@@ -56,7 +50,7 @@ def wait_for(description: str, probe: Callable[[], T | None], timeout: float = S
     raise BenchFailed(f"timed out after {timeout:.0f} s waiting for {description} (last result: {last})")
 
 
-class ProcessCluster:
+class ProcessCluster(ClusterAdmin):
     """Node processes in slots 1 to n. Slot k has the process `processes[k - 1]` and the address `addresses[k - 1]`."""
 
     def __init__(self, directory: str | None = None) -> None:
@@ -151,14 +145,6 @@ class ProcessCluster:
             raise BenchFailed("all node processes have exited")
         return ",".join(addresses)
 
-    def request(self, message: Any) -> Any:
-        """Return the placement driver's reply to a request. Raises `Unavailable`, or BenchFailed if refused."""
-        with remote.admin_client(self.address(), None) as send:
-            reply = send(message)
-        if isinstance(reply, Refused):
-            raise BenchFailed(f"{message}: {reply.reason}")
-        return reply
-
     def wait_healthy(self, nodes: int, timeout: float = START_SECONDS_MAX) -> None:
         """Wait until the cluster has `nodes` nodes and every range is fully replicated on live nodes."""
 
@@ -178,80 +164,13 @@ class ProcessCluster:
 
         wait_for(f"{nodes} healthy nodes", healthy, timeout)
 
-    def nodes(self) -> tuple[NodeStatus, ...]:
-        """Return the status of every node, as the placement driver sees it."""
-        statuses: tuple[NodeStatus, ...] = self.request(ListNodes()).nodes
-        return statuses
-
-    def ranges(self) -> list[RangeStatus]:
-        """Return the status of every range, in key order."""
-        return list_ranges(AdminSession(self.address(), None, as_json=False).request)
-
     def slot_of(self, node: int) -> int:
         """Return the slot of the process that runs the node with this id."""
         address = next(each.address for each in self.nodes() if each.node == node)
         return self.addresses.index(address) + 1
-
-    def split_at(
-        self,
-        keys: Sequence[bytes],
-        timeout: float = START_SECONDS_MAX,
-        progress: Callable[[int], None] = lambda done: None,
-        key_space: bytes = USER_SPACE,
-    ) -> None:
-        """Split so that a range starts at each of the sorted `keys` in `key_space`.
-
-        The splits run in rounds of bisection. Those of one round affect different ranges, so they run concurrently.
-        `progress` receives the number of finished splits.
-        """
-        done = 0
-        with remote.open_connection(self.address(), None) as (connection, driver):
-
-            def split_all(remaining: Iterator[bytes]) -> Coro[None]:
-                nonlocal done
-                for key in remaining:
-                    yield from split(key)
-                    done += 1
-                    progress(done)
-
-            def split(key: bytes) -> Coro[None]:
-                reply: Any = None
-                pause = POLL_SECONDS
-                while not isinstance(reply, Done):
-                    if connection.clock.now() > deadline:
-                        raise BenchFailed(f"could not split at {key!r} within {timeout:.0f} s (last reply: {reply})")
-                    reply = yield from connection.core.router.call_pd(
-                        AdminSplit(key_space + key), REQUEST_TIMEOUT_SECONDS
-                    )
-                    if not isinstance(reply, Done):
-                        yield Sleep(pause)  # The range is in its cooldown, or the nodes are busy.
-                        pause = min(2 * pause, BACKOFF_SECONDS_MAX)
-
-            def split_by_level() -> Coro[None]:
-                for level in _bisection_levels(keys):
-                    remaining = iter(level)
-                    yield from Gather(tuple(split_all(remaining) for _ in range(min(len(level), CONCURRENT_SPLITS))))
-
-            deadline = connection.clock.now() + timeout
-            driver.run(split_by_level())
 
     def _print_logs(self) -> None:
         for path in sorted(self.directory.glob("*.log")):
             tail = path.read_text(errors="replace").splitlines()[-LOG_TAIL_LINES:]
             if tail:
                 print(f"--- {path.name}", *tail, sep="\n", file=sys.stderr)
-
-
-def _bisection_levels(keys: Sequence[bytes]) -> list[list[bytes]]:
-    """Group sorted keys into levels: the middle key, then the middle keys of both halves, and so on."""
-    levels, spans = [], [(0, len(keys))]
-    while spans:
-        level, deeper = [], []
-        for first, last in spans:
-            if first < last:
-                middle = (first + last) // 2
-                level.append(keys[middle])
-                deeper += [(first, middle), (middle + 1, last)]
-        levels.append(level)
-        spans = deeper
-    return levels

@@ -1,4 +1,4 @@
-"""The etcd baseline: three new members on loopback that sync to disk, with h2load as the load generator.
+"""The etcd baseline: new members on loopback that sync to disk, with h2load as the load generator.
 
 h2load sends one fixed body, so every request uses the same key. That is cheap for etcd; Argosy's requests are spread
 over many keys. `etcd` and `h2load` must be on the PATH (Debian packages: etcd-server, nghttp2-client).
@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 
@@ -56,11 +57,12 @@ class EtcdCluster:
     `_rates` maps (operation, connections, inflight) to the requests per second of the latest such run.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, members: int = MEMBERS, environment: Mapping[str, str] | None = None) -> None:
+        self._members, self._environment = members, {**os.environ, **(environment or {})}
         self._directory = Path(tempfile.mkdtemp(prefix="argosy-etcd-", dir=os.environ.get("ARGOSY_BENCH_DIR")))
-        ports = free_ports(2 * MEMBERS)
-        self._client_ports, self._peer_ports = ports[:MEMBERS], ports[MEMBERS:]
-        self._processes: list[subprocess.Popen[bytes]] = []
+        ports = free_ports(2 * members)
+        self._client_ports, self._peer_ports = ports[:members], ports[members:]
+        self.processes: list[subprocess.Popen[bytes]] = []
         self._rates: dict[tuple[str, int, int], float] = {}
         self.leader = 0
 
@@ -78,29 +80,34 @@ class EtcdCluster:
     @property
     def leader_address(self) -> str:
         """The host:port at which the leader serves clients."""
-        return f"127.0.0.1:{self._client_ports[self.leader]}"
+        return self.addresses[self.leader]
+
+    @property
+    def addresses(self) -> list[str]:
+        """The host:port at which each member serves clients."""
+        return [f"127.0.0.1:{port}" for port in self._client_ports]
 
     @property
     def pids(self) -> list[int]:
         """The process ids of the members."""
-        return [process.pid for process in self._processes]
+        return [process.pid for process in self.processes]
 
     def _start_cluster(self) -> None:
         """Start the members, wait until they serve, and find the leader."""
-        for index in range(MEMBERS):
-            self._processes.append(self._start_member(index))
+        for index in range(self._members):
+            self.processes.append(self._start_member(index))
         deadline = time.monotonic() + START_SECONDS_MAX
         while True:
-            trials = [self._run_h2load(index, "put", PROBE_REQUESTS, 1, 1) for index in range(MEMBERS)]
+            trials = [self._run_h2load(index, "put", PROBE_REQUESTS, 1, 1) for index in range(self._members)]
             if all(trials):
                 break
             if time.monotonic() > deadline:
                 raise BenchFailed(f"etcd was not ready within {START_SECONDS_MAX:.0f} s")
             time.sleep(0.2)
-        self.leader = min(range(MEMBERS), key=lambda index: _median_latency(trials[index]))
+        self.leader = min(range(self._members), key=lambda index: _median_latency(trials[index]))
 
     def _stop_cluster(self) -> None:
-        kill_and_clean_up(self._processes, self._directory)
+        kill_and_clean_up(self.processes, self._directory)
 
     def _start_member(self, index: int) -> "subprocess.Popen[bytes]":
         client = f"http://127.0.0.1:{self._client_ports[index]}"
@@ -120,7 +127,7 @@ class EtcdCluster:
             "quota-backend-bytes": str(8 << 30),
         }
         command = ["etcd", *(part for name, value in options.items() for part in (f"--{name}", value))]
-        return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        return subprocess.Popen(command, env=self._environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def warm_up(self, operation: str, connections: int, inflight: int) -> None:
         """Do an unreported run, which also gives `run_for` its first estimate of the request rate."""
@@ -133,13 +140,13 @@ class EtcdCluster:
 
     def _run(self, operation: str, connections: int, inflight: int, requests: int) -> RunResult:
         """Send `requests` requests to the leader. Raises BenchFailed unless all of them succeed."""
-        before = [cpu_seconds(process.pid) for process in self._processes]
+        before = [cpu_seconds(process.pid) for process in self.processes]
         started = time.monotonic()
         latencies = self._run_h2load(self.leader, operation, requests, connections, inflight)
         seconds = time.monotonic() - started
         if latencies is None:
             raise BenchFailed(f"etcd: some of {requests} {operation} requests failed")
-        cpu_used = [cpu_seconds(each.pid) - start for each, start in zip(self._processes, before, strict=True)]
+        cpu_used = [cpu_seconds(each.pid) - start for each, start in zip(self.processes, before, strict=True)]
         span = (latencies[-1][0] - latencies[0][0]) / 1e6  # Uses h2load's clock, which excludes its startup.
         sorted_latencies = sorted(each[1] for each in latencies)
         result = RunResult(

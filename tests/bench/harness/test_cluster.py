@@ -4,7 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from argosy.bench.harness.cluster import ProcessCluster, _bisection_levels
+from argosy.bench.harness.admin import _bisection_levels
+from argosy.bench.harness.cluster import ProcessCluster
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 

@@ -40,6 +40,6 @@ def test_interrupted_start_leaves_no_process_or_directory(monkeypatch, tmp_path)
     cluster = etcd.EtcdCluster()
     with pytest.raises(KeyboardInterrupt), cluster:
         pass
-    assert len(cluster._processes) == etcd.MEMBERS
-    assert all(process.poll() is not None for process in cluster._processes)
+    assert len(cluster.processes) == etcd.MEMBERS
+    assert all(process.poll() is not None for process in cluster.processes)
     assert list(tmp_path.iterdir()) == []

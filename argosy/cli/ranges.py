@@ -4,6 +4,7 @@ import click
 
 from argosy.cli.support import notation, output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
+from argosy.cli.support.hot_spots import describe_hot_spot
 from argosy.cli.support.json_output import range_json, settings_json
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, StrictFloatRange, cluster_options
 from argosy.node.base.terminal import escape_control_chars
@@ -28,7 +29,7 @@ SPLIT_BYTES_MIN = 64 << 10  # With a smaller threshold, ranges would split endle
 @click.command("ranges")
 @cluster_options
 def ranges_command(session: AdminSession) -> None:
-    """List the ranges with their key span, replicas, leader and size."""
+    """List the ranges with their key span, replicas, leader, size and load."""
     print_ranges(session)
 
 
@@ -48,6 +49,11 @@ def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | Non
 )
 @click.option(
     "--split-load", type=COUNT_TYPE, help="Split ranges with more requests per second than this; 0 disables it."
+)
+@click.option(
+    "--balance-load/--no-balance-load",
+    default=None,
+    help="Split and move busy ranges to relieve overloaded nodes, or balance only by count.",
 )
 @click.option(
     "--merge-bytes",
@@ -110,8 +116,11 @@ def print_ranges(session: AdminSession) -> None:
     if session.as_json:
         output.print_json([range_json(each) for each in list_ranges(session.request)])
         return
-    rows = [range_cells(each) for each in list_ranges(session.request)]
-    output.console().print(output.make_table("", RANGE_COLUMNS, rows))
+    ranges = list_ranges(session.request)
+    output.console().print(output.make_table("", RANGE_COLUMNS, [range_cells(each) for each in ranges]))
+    for each in ranges:
+        if each.hot_spot is not None:
+            click.echo(describe_hot_spot(each.hot_spot))
 
 
 def range_cells(status: RangeStatus) -> tuple[object, ...]:
@@ -149,6 +158,7 @@ def show_or_set_rules(session: AdminSession, changes: dict[str, int]) -> None:
         ("replicas", settings.replicas, "replicas per range, if there are enough nodes"),
         ("split bytes", split_bytes, "larger ranges split"),
         ("split load", split_load, "busier ranges split"),
+        ("balance load", "on" if settings.balance_load else "off", "ranges split and move to relieve overloaded nodes"),
         ("merge bytes", merge_bytes, "idle adjacent ranges that together are smaller merge"),
         ("dead after", dead_after, "a silent node's replicas are rebuilt on other nodes"),
     )

@@ -8,6 +8,7 @@ import click
 
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
+from argosy.cli.support.hot_spots import describe_hot_spot
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
 from argosy.node.base.terminal import format_groups
@@ -18,7 +19,7 @@ from argosy.txn.protocol.config import RETENTION_SECONDS
 if TYPE_CHECKING:
     from argosy.cli.support.cert_expiry import CertificateReport
 
-NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "labels")
+NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "busy", "labels")
 
 
 @click.command("status")
@@ -35,7 +36,7 @@ def status_command(session: AdminSession) -> None:
 @click.command("nodes")
 @cluster_options
 def nodes_command(session: AdminSession) -> None:
-    """List the nodes with their state, replica count and leader count.
+    """List the nodes with their state, replica count, leader count and load.
 
     A node holds replicas of ranges, and may also hold a replica of the placement driver.
     """
@@ -81,6 +82,7 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
         yield f"{count(status.leaderless, 'range')} without a known leader"
     if certificates is not None:
         yield from certificates.warnings()
+    yield from map(describe_hot_spot, status.hot_spots)
     yield from _pending_change_lines(status)
     if status.retention_seconds != RETENTION_SECONDS:
         retention = output.format_duration(int(status.retention_seconds * 1000))
@@ -147,4 +149,5 @@ def print_nodes(session: AdminSession) -> None:
 def _node_cells(node: NodeStatus) -> tuple[object, ...]:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
     heartbeat = "" if node.state == "removed" else f"{output.format_duration(node.silent_milliseconds)} ago"
-    return node.node, node.address, format_node_state(node), heartbeat, node.replicas, node.leaders, labels
+    busy = f"{node.busy_percent}%"
+    return node.node, node.address, format_node_state(node), heartbeat, node.replicas, node.leaders, busy, labels

@@ -162,6 +162,7 @@ class LocalNode:
             pd_members,
             save_pd_members,
             options.retention,
+            busy_seconds=lambda: self.event_loop.busy_seconds,
         )
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_superseding_address(directory))

@@ -76,12 +76,14 @@ def build_store(
     cold_seconds: float = MERGE_IDLE_SECONDS,
     store_class: type[Store] = Store,
     watch_limits: WatchLimits | None = None,
+    busy_seconds: Callable[[], float] = float,
 ) -> Store:
     """Build a node's store over the given storage, and start its background tasks.
 
     `pd_members` is the last known (node, address) list of the placement driver, and `on_pd_members_changed` persists
     updates to it. `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it
-    is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`.
+    is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns
+    the total time for which the node's driver has been busy.
     """
     range_cache = _initial_range_cache(identity, pd_members)
     router = Router(range_cache, rng, lambda: store.now)
@@ -109,7 +111,9 @@ def build_store(
     hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)
     store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     update_routes = _route_updater(range_cache, pd_members, on_pd_members_changed)
-    _start_tasks(store, HeartbeatSender(LocalReplicas(store, update_routes, silent_seconds), router.call_pd))
+    _start_tasks(
+        store, HeartbeatSender(LocalReplicas(store, update_routes, silent_seconds), router.call_pd, busy_seconds)
+    )
     return store
 
 

@@ -70,6 +70,8 @@ class EventLoop:
        the log record itself, which saves two thread switches and waits for the GIL. `disk_seconds` sums that time.
     5. A step's time is read after the network input, because the process may have been paused before. With an earlier
        time, the node could answer a new read under an expired lease (rule P4) or end its support too soon (rule P1).
+    6. `busy_seconds` sums the time that `run_once` spends on anything but waiting for events. It is wall time, so it
+       also grows when the process is short of CPU.
     """
 
     def __init__(self, transport: Transport, clock: ClockPort) -> None:
@@ -77,7 +79,7 @@ class EventLoop:
         self.clock = clock
         self.stop_reason: str | None = None
         self.write_inline = False
-        self.disk_seconds = 0.0
+        self.disk_seconds = self.busy_seconds = 0.0
         self._has_staged = False  # The log store holds a record that the loop must write.
         self._store: LocalStorePort | None = None
         self._log_store: InlineLogStore | None = None
@@ -150,14 +152,19 @@ class EventLoop:
             timeout = min(timeout, self.wake_at - clock.now())
             if timeout > 0.0:
                 transport.prefetch(timeout)
-        return self._guarded_step(self._poll_transport)
+        started_at = clock.now()
+        has_stepped = self._guarded_step(self._poll_transport)
+        self.busy_seconds += clock.now() - started_at
+        return has_stepped
 
     def _write_staged(self) -> None:
         assert self._log_store is not None, "event loop is not attached"
         self._has_staged = False
         started_at = self.clock.now()
         written = self._log_store.write_staged()
-        self.disk_seconds += self.clock.now() - started_at
+        seconds = self.clock.now() - started_at
+        self.disk_seconds += seconds
+        self.busy_seconds += seconds
         if written is not None:
             self._events.append(written)
 

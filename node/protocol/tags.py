@@ -59,6 +59,7 @@ class Tag:
     REPLICA_DESCRIPTOR: Final = 65
 
     # ranges/base/messages.py
+    HOT_SPOT: Final = 260
     EPOCH_NOT_MATCH: Final = 66
     RANGE_NOT_READY: Final = 67
     INTENT: Final = 69

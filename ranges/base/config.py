@@ -27,11 +27,20 @@ TIMESTAMP_RETRY_SECONDS: Final = 0.1  # between a new leader's attempts to fetch
 SIZE_PERSIST_STEP_BYTES: Final = 32 << 10  # smaller size changes do not cause the replica state to be rewritten
 SPLIT_SCAN_ROWS_MAX: Final = 4_096  # rows visited in one step of the search for a split key
 SPLIT_CANDIDATES: Final = 64  # candidate keys remembered during that search
-LOAD_SAMPLES_MAX: Final = 1_024  # size of the request sample for a load split
+LOAD_SAMPLES_MAX: Final = 4_096  # size of the request sample for a load split
 LOAD_SAMPLES_MIN: Final = 128  # fewer samples are too few to choose a split key
 LOAD_SAMPLING_SECONDS: Final = 3.0
+LOAD_SAMPLING_SECONDS_MAX: Final = 9.0  # for a range whose requests are few and costly
 # A load split is only useful if at least this share of the requests lies entirely on each side.
 LOAD_SPLIT_MIN_PERCENT: Final = 25
+LOAD_SPLIT_PARTS_MAX: Final = 16
+
+# The estimated CPU cost of requests, for balancing by load. The unit is the cost of scanning one key.
+REQUEST_WORK: Final = 15  # for the leader to receive and answer any request
+WORK_PER_GET: Final = REQUEST_WORK + 1
+COMMAND_WORK: Final = 8  # for each replica to log a command
+ROW_WORK: Final = 4  # for each replica to write a row
+COMMAND_BYTES_PER_WORK: Final = 256
 
 assert KEY_BYTES_MAX + ROW_OVERHEAD_BYTES <= KEY_BYTES_LMDB_MAX, "the longest row key must fit in an LMDB key"
 assert VALUE_BYTES_MAX * 2 < ENTRY_BYTES_MAX, "a log entry must fit the largest value with its key and header"

@@ -1,4 +1,4 @@
-"""Routing errors that a range can return for any request, and the wire form of an intent."""
+"""Routing errors that a range can return for any request, and the wire forms of an intent and of a hot spot."""
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
@@ -21,6 +21,21 @@ class RangeNotReady(Message, frozen=True, tag=Tag.RANGE_NOT_READY):
     Either the request's range version is newer than what this replica has applied (rule M1), or the range is frozen for
     a merge (rule M3).
     """
+
+
+HOT_KEY, SEQUENTIAL_KEYS = "hot_key", "sequential"
+
+
+class HotSpot(Message, frozen=True, tag=Tag.HOT_SPOT):
+    """A pattern of requests that no split of the range can divide.
+
+    With the pattern `HOT_KEY`, at least half of the requests are for `key`. With `SEQUENTIAL_KEYS`, the requests move
+    through the keys in ascending or descending order, and `key` is a recent one.
+    """
+
+    group_id: int
+    pattern: str
+    key: bytes
 
 
 class Intent(Message, frozen=True, tag=Tag.INTENT):

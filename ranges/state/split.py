@@ -7,8 +7,10 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StartGroup, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.node.raft.membership import encode_configuration
+from argosy.ranges.base.config import LOAD_SPLIT_PARTS_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import is_valid_key
+from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
 
@@ -67,9 +69,13 @@ def _check_no_membership_change(machine: RangeStateMachine) -> Refused | None:
 
 
 class SplitKeyResponse(Message, frozen=True, tag=Tag.SPLIT_KEY_RESPONSE):
-    """A key that divides the range about evenly, or None if the search is unfinished and must be polled again."""
+    """A key that divides the range about evenly, or None if the search is unfinished and must be polled again.
+
+    For more than two parts, `key` is the highest split key and `lower_keys` holds the others in descending order.
+    """
 
     key: bytes | None
+    lower_keys: tuple[bytes, ...] = ()
 
 
 class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_SIZE_SPLIT_KEY):
@@ -80,24 +86,34 @@ class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Advance the scan. The timestamp cache is not updated."""
-        return _split_key_answer(machine, machine.find_size_split_key(), "bytes")
+        done, key = machine.find_size_split_key()
+        return Answer(_no_split_key(machine, "bytes") if done and key is None else SplitKeyResponse(key))
 
 
 class FindLoadSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_LOAD_SPLIT_KEY):
-    """A query for the key that halves the range's requests. The first one starts sampling; repeat it until done.
+    """A query for keys that divide the range's requests into `parts`. The first starts sampling; repeat it until done.
 
-    The reply is `SplitKeyResponse`, or `Refused` if no key divides the requests.
+    The reply is `SplitKeyResponse`. If no key divides the requests, it is `HotSpot` or `Refused`.
     """
+
+    parts: int = 2
+
+    def check(self) -> None:
+        """Raise ValueError if the number of parts is out of range."""
+        if not 2 <= self.parts <= LOAD_SPLIT_PARTS_MAX:
+            raise ValueError(f"a range is split into 2 to {LOAD_SPLIT_PARTS_MAX} parts, not {self.parts}")
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Start or poll the sampling. The timestamp cache is not updated."""
-        return _split_key_answer(machine, machine.find_load_split_key(now), "requests")
+        division = machine.find_load_split_key(now, self.parts)
+        if division is None:
+            return Answer(SplitKeyResponse(None))
+        if division.keys:
+            return Answer(SplitKeyResponse(division.keys[-1], division.keys[-2::-1]))
+        if division.pattern:
+            return Answer(HotSpot(machine.group_id, division.pattern, division.hot_key))
+        return Answer(_no_split_key(machine, "requests"))
 
 
-def _split_key_answer(machine: RangeStateMachine, result: tuple[bool, bytes | None], metric: str) -> Answer:
-    done, key = result
-    if done and key is None:
-        return Answer(
-            Refused(f"range {machine.group_id} cannot be split: no key has enough of its {metric} on both sides")
-        )
-    return Answer(SplitKeyResponse(key))
+def _no_split_key(machine: RangeStateMachine, metric: str) -> Refused:
+    return Refused(f"range {machine.group_id} cannot be split: no key has enough of its {metric} on both sides")

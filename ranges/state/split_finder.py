@@ -1,20 +1,25 @@
 """The search for a split key, by an incremental scan of a range's rows or by sampling its requests."""
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from argosy.node.protocol.state_machine import StateView
 from argosy.ranges.base.config import (
     LOAD_SAMPLES_MAX,
     LOAD_SAMPLES_MIN,
     LOAD_SAMPLING_SECONDS,
+    LOAD_SAMPLING_SECONDS_MAX,
     LOAD_SPLIT_MIN_PERCENT,
     SPLIT_CANDIDATES,
     SPLIT_SCAN_ROWS_MAX,
 )
 from argosy.ranges.base.keys import decode_key, encode_key, encoded_key_end, is_valid_key
+from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
+SIDE_SAMPLES_MIN = 32  # one side of a split key is divided further only if it has this many samples
 
 
 class SplitKeyFinder:
@@ -83,11 +88,22 @@ class KeyedRequest:
         raise NotImplementedError
 
 
+class LoadDivision(NamedTuple):
+    """The result of a sampling: ascending split keys, or else the pattern and key of a hot spot if there is one."""
+
+    keys: tuple[bytes, ...] = ()
+    pattern: str = ""
+    hot_key: bytes = b""
+
+
+_Sample = tuple[int, bytes, bytes]  # the position of a request in the order of arrival, its first key and its last key
+
+
 class LoadSplitKeyFinder:
-    """A sampler that finds a key with about half of the range's requests on each side.
+    """A sampler that finds keys which divide the range's requests evenly.
 
     It keeps a uniform reservoir sample of at most `LOAD_SAMPLES_MAX` requests. A request that spans a candidate key
-    counts for neither side, because it would need both ranges after the split. The resulting key lies strictly inside
+    counts for neither side, because it would need both ranges after the split. The resulting keys lie strictly inside
     the range.
     """
 
@@ -97,29 +113,79 @@ class LoadSplitKeyFinder:
         self._started_at = now
         self._request_count = 0
         self._rng_state = 0  # a fixed seed, because predicting the sample gains nothing
-        self._samples: list[tuple[bytes, bytes]] = []
+        self._samples: list[_Sample] = []
 
     def record(self, key_bounds: tuple[bytes, bytes]) -> None:
         """Sample a request, given its first and last key."""
         self._request_count += 1
         if len(self._samples) < LOAD_SAMPLES_MAX:
-            self._samples.append(key_bounds)
+            self._samples.append((self._request_count, *key_bounds))
             return
         self._rng_state = (self._rng_state * LCG_MULTIPLIER + LCG_INCREMENT) % 2**32
         index = self._rng_state * self._request_count >> 32
         if index < LOAD_SAMPLES_MAX:
-            self._samples[index] = key_bounds
+            self._samples[index] = (self._request_count, *key_bounds)
 
     def is_done(self, now: float) -> bool:
-        """Return whether the sampling period is over."""
-        return now - self._started_at >= LOAD_SAMPLING_SECONDS
+        """Return whether the sampling period is over. It is extended while there are too few samples."""
+        has_enough = len(self._samples) >= LOAD_SAMPLES_MIN
+        return now - self._started_at >= (LOAD_SAMPLING_SECONDS if has_enough else LOAD_SAMPLING_SECONDS_MAX)
 
-    def split_key(self, start: bytes, end: bytes) -> bytes | None:
-        """Return the split key, or None if there are too few requests or most hit one key or span the range."""
-        firsts = sorted([first for first, _ in self._samples])
-        lasts = sorted([last for _, last in self._samples])
-        keys = [key for key in sorted({*firsts, *lasts}) if start < key < end and is_valid_key(key)]
-        shares = [(min(bisect_left(lasts, key), len(firsts) - bisect_left(firsts, key)), key) for key in keys]
-        share, key = max(shares, default=(0, b""))
-        enough = len(firsts) >= LOAD_SAMPLES_MIN and share * 100 >= len(firsts) * LOAD_SPLIT_MIN_PERCENT
-        return key if enough else None
+    def divide(self, start: bytes, end: bytes, parts: int = 2) -> LoadDivision:
+        """Return the keys that divide the requests into at most `parts` parts.
+
+        There are none if there are too few requests, or if most of them hit one key, span the range or are sequential.
+        """
+        if len(self._samples) < LOAD_SAMPLES_MIN:
+            return LoadDivision()
+        return _divide(sorted(self._samples), start, end, parts)
+
+
+def _divide(samples: list[_Sample], start: bytes, end: bytes, parts: int) -> LoadDivision:
+    """Bisect the samples, which are in order of arrival, and then divide each side into its share of the parts."""
+    left_parts = parts // 2
+    key = _best_key(samples, start, end, left_parts / parts)
+    if key is None:
+        hot_key, count = Counter([first for _, first, last in samples if first == last] or [b""]).most_common(1)[0]
+        return LoadDivision((), HOT_KEY, hot_key) if 2 * count >= len(samples) else LoadDivision()
+    if _is_passed(samples, key):
+        return LoadDivision((), SEQUENTIAL_KEYS, _median_key(samples[-SIDE_SAMPLES_MIN:]))
+    keys = [key]
+    for side, bounds, side_parts in (
+        ([each for each in samples if each[2] < key], (start, key), left_parts),
+        ([each for each in samples if each[1] >= key], (key, end), parts - left_parts),
+    ):
+        if side_parts > 1 and len(side) >= SIDE_SAMPLES_MIN:
+            keys += _divide(side, *bounds, side_parts).keys
+    return LoadDivision(tuple(sorted(keys)))
+
+
+def _best_key(samples: list[_Sample], start: bytes, end: bytes, left_fraction: float) -> bytes | None:
+    """Return the key with about this fraction of the requests below it, or None if each leaves one side too few."""
+    firsts, lasts = sorted([first for _, first, _ in samples]), sorted([last for _, _, last in samples])
+    keys = [key for key in {*firsts, *lasts} if start < key < end and is_valid_key(key)]
+    # The score is the number of requests on the weaker side, scaled as if both sides were meant to get one half.
+    left_scale, right_scale = 0.5 / left_fraction, 0.5 / (1 - left_fraction)
+    scores = [
+        (min(bisect_left(lasts, key) * left_scale, (len(firsts) - bisect_left(firsts, key)) * right_scale), key)
+        for key in keys
+    ]
+    score, key = max(scores, default=(0.0, b""))
+    return key if score * 100 >= len(samples) * LOAD_SPLIT_MIN_PERCENT else None
+
+
+def _is_passed(samples: list[_Sample], key: bytes) -> bool:
+    """Return whether the requests move steadily through the keys, and have left `key` behind.
+
+    A split there would divide the past requests, and send all future ones to one side.
+    """
+    size = len(samples) // 4
+    quarters = [samples[index * size : (index + 1) * size] for index in range(4)]
+    medians = [_median_key(quarter) for quarter in quarters]
+    is_moving = len(set(medians)) == len(medians) and medians in (sorted(medians), sorted(medians, reverse=True))
+    below = sum([first < key for _, first, _ in quarters[-1]])
+    return is_moving and min(below, size - below) * 200 < size * LOAD_SPLIT_MIN_PERCENT
+
+
+def _median_key(samples: list[_Sample]) -> bytes:
+    return sorted([first for _, first, _ in samples])[len(samples) // 2]

@@ -24,8 +24,12 @@ from argosy.node.protocol.state_machine import (
 )
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.base.config import (
+    COMMAND_BYTES_PER_WORK,
+    COMMAND_WORK,
     IN_FLIGHT_WAIT_SECONDS,
     INTENT_WAIT_SECONDS,
+    REQUEST_WORK,
+    ROW_WORK,
     SIZE_PERSIST_STEP_BYTES,
     TIMESTAMP_RETRY_SECONDS,
 )
@@ -34,7 +38,7 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
-from argosy.ranges.state.split_finder import KeyedRequest, LoadSplitKeyFinder, SplitKeyFinder
+from argosy.ranges.state.split_finder import KeyedRequest, LoadDivision, LoadSplitKeyFinder, SplitKeyFinder
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 
 _RANGE_STATE_FORMAT = Struct(">QQQQQQQQHH")
@@ -116,12 +120,14 @@ class RangeStateMachine:
         "_split_sibling",
         "_state_version",
         "closed_state",
+        "command_work",
         "committed_merge_id",
         "configuration",
         "end",
         "finished_merge_id",
         "frozen_merge_id",
         "group_id",
+        "keys_read",
         "leader_observer",
         "leader_state",
         "merge_target",
@@ -150,7 +156,8 @@ class RangeStateMachine:
         self._resolve_intent = resolve_intent
         self._get_timestamp = get_timestamp
         self._background_tasks: Sequence[Coro[Any]] = ()
-        self.request_count = 0  # requests received as leader
+        # The requests received as leader, the keys that they scanned, and the work that they cause on every replica.
+        self.request_count = self.keys_read = self.command_work = 0
         self._state_version = 0
         self.restore(machine_state)
 
@@ -234,13 +241,18 @@ class RangeStateMachine:
             self._size_finder = SplitKeyFinder(self.mvcc.view, self.start, self.end)
         return self._size_finder.step(self.mvcc.size)
 
-    def find_load_split_key(self, now: float) -> tuple[bool, bytes | None]:
-        """Start or poll the sampling for a load split key. Returns (whether it is done, the key or None)."""
+    def find_load_split_key(self, now: float, parts: int = 2) -> LoadDivision | None:
+        """Start or poll the sampling for keys that divide the load into `parts`. Returns None until it is done."""
         finder = self._load_finder = self._load_finder or LoadSplitKeyFinder(now)
         if not finder.is_done(now):
-            return False, None
+            return None
         self._load_finder = None
-        return True, finder.split_key(self.start, self.end)
+        return finder.divide(self.start, self.end, parts)
+
+    @property
+    def work(self) -> int:
+        """The estimated cost of all requests that this replica has received as leader, in scanned keys."""
+        return self.request_count * REQUEST_WORK + self.keys_read + self.command_work
 
     def _record_request(self, message: Any) -> None:
         self.request_count += 1
@@ -312,6 +324,8 @@ class RangeStateMachine:
         if not leader_state.writes_enabled:
             return Wait(("open", self.group_id), self._enable_writes(leader_state))
         self._record_request(command)
+        rows = command.row_count or 0
+        self.command_work += COMMAND_WORK + ROW_WORK * rows + len(request.body) // COMMAND_BYTES_PER_WORK
         return command.admit(self, request, now)
 
     def read(self, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
@@ -322,7 +336,9 @@ class RangeStateMachine:
         if self.frozen_merge_id:
             return Answer(RangeNotReady())
         self._record_request(query)
-        return query.read(self, request, now)
+        outcome = query.read(self, request, now)
+        self.keys_read += request.keys_scanned
+        return outcome
 
     def routing_error(self, range_version: int) -> EpochNotMatch | RangeNotReady:
         """Return the error for a misrouted request that carried this range version (rule M1)."""

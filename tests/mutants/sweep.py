@@ -2,6 +2,8 @@
 
     python -m tests.mutants.sweep SECONDS DISK WORKLOAD …        DISK is `files` or `simulated`
 
+A WORKLOAD may also name a scenario of tests/simulator/load_scenarios.py.
+
 The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError` and
 `NameError` do not count, because they indicate an outdated patch.
 """
@@ -14,6 +16,7 @@ from collections.abc import Sequence
 from types import FrameType
 
 from argosy.testing.runner.simulation import Simulation
+from tests.simulator.load_scenarios import SCENARIOS
 
 FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
@@ -43,7 +46,10 @@ def sweep(seconds: float, workloads: Sequence[str], files: bool) -> dict[str, ob
 def _failure(seed: int, workload: str, files: bool) -> str:
     signal.setitimer(signal.ITIMER_PROF, SEED_SECONDS_MAX)
     try:
-        Simulation(seed, workload, files=files).run()
+        if workload in SCENARIOS:
+            SCENARIOS[workload](seed)
+        else:
+            Simulation(seed, workload, files=files).run()
     except (AttributeError, NameError):
         raise  # The patch uses a name that does not exist, which is not a detection.
     except Exception as error:

@@ -1,6 +1,7 @@
 """The rate limit of a node's cluster events: a few lines per flush, with counts for the events that do not fit."""
 
 from collections import Counter
+from collections.abc import Callable
 from enum import Enum
 from typing import Any
 
@@ -16,6 +17,7 @@ class Event(Enum):
     NODE_RESTARTED = "node restarted"
     PD_LEADERSHIP_GAINED = "became placement driver leader"
     PD_LEADERSHIP_LOST = "stopped being placement driver leader"
+    HOT_SPOT = "hot spot"
     RANGE_SPLIT = "range split"
     RANGE_MERGED = "range merged"
     REPLICA_MOVED = "replica moved"
@@ -30,11 +32,13 @@ class Event(Enum):
 class EventLog:
     """A buffer of the events since the last flush. It counts all of them, and keeps the first few of each kind.
 
-    `log` needs the method `info`. Only `flush` calls it.
+    `log` needs the method `info`. Only `flush` calls it. `poll` runs before each flush, to add the events that no
+    callback reports.
     """
 
     def __init__(self, log: Any) -> None:
         self._log = log
+        self.poll: Callable[[], None] = lambda: None
         self._counts: Counter[Event] = Counter()
         self._kept: list[tuple[Event, dict[str, object]]] = []  # These are in the order in which they happened.
         self._replayed = 0
@@ -51,6 +55,7 @@ class EventLog:
 
     def flush(self) -> None:
         """Log the buffered events. Each one either gets a line of its own or is counted in a shared line."""
+        self.poll()
         counts, kept, replayed = self._counts, self._kept, self._replayed
         self._counts, self._kept, self._replayed = Counter(), [], 0
         if replayed:

@@ -31,6 +31,19 @@ class EventObserver(ReplicaObserver):
             self._record_replay_end(replica)
         # The node records as last reported. This is empty while the node has no replica of the placement driver.
         self._nodes = _node_records(replicas.get(PD_GROUP_ID))
+        self._hot_spots: set[tuple[int, str]] = set()  # The group id and pattern of the hot spots at the last poll.
+        events.poll = self._compare_hot_spots
+
+    def _compare_hot_spots(self) -> None:
+        """Record the new hot spots. Only the placement driver's leader knows any."""
+        replica = self._replicas.get(PD_GROUP_ID)
+        catalog = None if replica is None else replica.machine
+        current = list(catalog.cluster_view.load.hot_spots()) if isinstance(catalog, ClusterCatalog) else []
+        for each in current:
+            if (each.group_id, each.pattern) not in self._hot_spots:
+                key = format_range_key(each.key)
+                self._events.add(Event.HOT_SPOT, range=each.group_id, pattern=each.pattern, key=key)
+        self._hot_spots = {(each.group_id, each.pattern) for each in current}
 
     def _record_replay_end(self, replica: Replica) -> None:
         log = replica.raft.log

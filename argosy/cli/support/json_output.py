@@ -6,6 +6,7 @@ The keys are a public interface. They are spelled out here so that renaming a me
 from typing import Any
 
 from argosy.ranges.base.keys import format_range_key
+from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
 from argosy.ranges.placement.protocol.messages import ClusterSettings
@@ -34,6 +35,17 @@ def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
         "replaced": [{"range": group_id, "node": node} for group_id, node in status.replaced],
         "inconsistent": status.inconsistent,
         "broken_links": [{"nodes": list(pair)} for pair in status.broken_links],
+        "hot_spots": [hot_spot_json(each) for each in status.hot_spots],
+    }
+
+
+def hot_spot_json(hot_spot: HotSpot) -> dict[str, Any]:
+    """Return a hot spot as `argosy status` and `argosy ranges` show it."""
+    return {
+        "range": hot_spot.group_id,
+        "pattern": hot_spot.pattern,
+        "key": format_range_key(hot_spot.key),
+        "key_hex": hot_spot.key.hex(),
     }
 
 
@@ -45,6 +57,7 @@ def settings_json(settings: ClusterSettings) -> dict[str, Any]:
         "split_load": settings.split_load,
         "dead_milliseconds": settings.dead_milliseconds,
         "merge_bytes": settings.merge_bytes,
+        "balance_load": settings.balance_load,
     }
 
 
@@ -61,6 +74,8 @@ def node_json(status: NodeStatus) -> dict[str, Any]:
         "replicas": status.replicas,
         "leaders": status.leaders,
         "short": status.write_stall_reason,
+        "busy_percent": status.busy_percent,
+        "work": status.work,
     }
 
 
@@ -81,6 +96,8 @@ def range_json(status: RangeStatus) -> dict[str, Any]:
         "leader": status.leader,
         "size": status.size,
         "load": status.load,
+        "work": status.work,
+        "hot_spot": None if status.hot_spot is None else hot_spot_json(status.hot_spot),
     }
 
 

@@ -33,11 +33,12 @@ EAGER_GROUPS_MAX = 12
 def random_cluster_settings(seed: int, allow_eager: bool) -> tuple[ClusterSettings, float]:
     """Return the cluster settings of a seed, and the idle seconds after which a range may be merged."""
     dead = Random(f"rules of {seed}").choice(DEAD_TIMEOUT_MILLISECONDS)
+    settings = ClusterSettings(dead_milliseconds=dead, balance_load=allow_eager)
     rng = Random(f"eagerness of {seed}")
     if not allow_eager or rng.random() >= EAGER_PROBABILITY:
-        return ClusterSettings(dead_milliseconds=dead), MERGE_IDLE_SECONDS
+        return settings, MERGE_IDLE_SECONDS
     size, load = rng.choice(EAGER_SPLIT_BYTES), rng.choice(EAGER_SPLIT_LOAD)
-    return ClusterSettings(split_bytes=size, split_load=load, dead_milliseconds=dead), rng.choice(EAGER_COLD_SECONDS)
+    return settings.replace(split_bytes=size, split_load=load), rng.choice(EAGER_COLD_SECONDS)
 
 
 class MembershipAdmin:

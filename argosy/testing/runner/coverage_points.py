@@ -290,6 +290,12 @@ RANGE_PROBES = (
         hours=RARE_PROBE_HOURS,
     ),
     CoverageProbe(
+        "placement: range moved by load",
+        "argosy.ranges.placement.controller.controller:OperatorController._move_by_load",
+        _result_is_true,
+        hours=RARE_PROBE_HOURS,
+    ),
+    CoverageProbe(
         "placement: merge of cold ranges planned",
         "argosy.ranges.placement.scheduler.projection:ProjectedView.plan_merge",
     ),

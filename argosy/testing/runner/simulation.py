@@ -63,6 +63,8 @@ SHORT_RETENTION = Retention(0.3, 0.25)
 ENTRIES_PER_APPEND = (ENTRIES_PER_APPEND_MAX, ENTRIES_PER_APPEND_MAX, 2)
 SCRUB_SECONDS = (3600.0, 3600.0, 7.0)  # With the short period, replicas are compared while faults happen.
 ELECTION_SECONDS = (0.25, 0.6)  # The minimum election timeout. The short one stresses lease support.
+# The factor by which nodes overstate how busy they are. With a large one, a small workload is balanced by load.
+SLOWNESS = (1.0, 1.0, 8.0, 16.0)
 BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # for each step of the setup, such as a join
 FINISH_TIMEOUT_SECONDS = 90.0  # for clients to finish after the faults, and for the final read
 INITIAL_SPLITS_MAX = 3
@@ -105,8 +107,8 @@ class Simulation:
     way. `totals` returns statistics afterwards.
 
     - `faults` holds the indexes of the scheduled faults to inject, or None for all.
-    - `nodes` and `ranges` are the initial counts, or 0 to derive them from the seed. With `ranges` 0, the seed may also
-      enable automatic splits and merges.
+    - `nodes` and `ranges` are the initial counts, or 0 to derive them from the seed. With `ranges` 0, the cluster
+      balances by load, and the seed may also lower the thresholds for splits and merges.
     - With `wild_clocks`, clocks exceed their drift bound, so leases and client histories are not checked.
     - With `files`, nodes use the real log and state stores.
     - Without `leases`, reads use ReadIndex, leaders use check quorum, and no group quiesces.
@@ -138,6 +140,7 @@ class Simulation:
         self.cluster.changes_addresses = Random(f"homes of {seed}").random() < ADDRESS_CHANGE_PROBABILITY
         self.settings = _random_settings(rng, configured_rate_error, seed, leases)
         self._intent_wait_seconds = Random(f"patience of {seed}").choice(INTENT_WAIT_SECONDS)
+        self.slowness = Random(f"slowness of {seed}").choice(SLOWNESS)
         for _ in range(nodes or rng.choice((3, 3, 4, 5))):
             self.cluster.add_node()
         self.world.network.link_model, self.world.network.encode_payloads = random_link_model(seed), rng.random() < 0.1
@@ -303,7 +306,7 @@ class Simulation:
             )
 
     def _build_store(self, node: SimNode) -> Store:
-        first = self.cluster.nodes[0]
+        first, busy_at_start = self.cluster.nodes[0], node.stepper.busy_seconds
         store = build_store(
             NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address),
             node.log_store,
@@ -318,6 +321,7 @@ class Simulation:
             cold_seconds=self.membership.cold_seconds,
             store_class=ObservedStore,
             watch_limits=None if self._watch_checker is None else self._watch_checker.limits,
+            busy_seconds=lambda: (node.stepper.busy_seconds - busy_at_start) * self.slowness,
         )
         if self._watch_checker is not None:
             self._watch_checker.attach(store)

@@ -165,6 +165,7 @@ class ProcessStepper:
         self._process = process
         self._world = world = process.world
         self.steps = 0
+        self.busy_seconds = 0.0  # the total duration of all steps
         self._inbox: list[Any] = []
         self.last_events: list[Any] = []  # the events of the last step
         self._step_requested = False
@@ -289,6 +290,7 @@ class ProcessStepper:
         effects = port.step(clock, events)
         if self.seconds_per_message:
             self._busy_until += self.seconds_per_message * _count_raft_messages(events, effects)
+        self.busy_seconds += self._busy_until - now
         process.execute_effects(effects)
         self._wake_at_local = port.wake_at
         if (self._wake_at_local != wake_at or self._wake_at_world <= self._busy_until) and process.port is port:

@@ -31,16 +31,18 @@ def propose_update(command: PutNode | PutDescriptors) -> Coro[None]:
 def record_range_stats(
     heartbeat: NodeHeartbeat, range_index: RangeIndex, cluster_view: ClusterView, now: float
 ) -> None:
-    """Record the term, size and load of each range that the reporting node leads."""
+    """Record the load of the reporting node, and the term, size and load of each range that it leads."""
+    cluster_view.load.set_node(heartbeat.node, heartbeat.busy_percent, heartbeat.minor_work)
     for each in heartbeat.led_ranges:
         group_id = each.descriptor.group_id
         entry = range_index.get(group_id)
         if entry is None:
             continue
         range_version = each.descriptor.range_version
-        stats = RangeStats(each.term, heartbeat.node, each.size, each.load, range_version)
+        stats = RangeStats(
+            each.term, heartbeat.node, each.size, each.load, range_version, each.work, each.follower_work
+        )
         if range_version < entry.descriptor.range_version:
             # The range has been split since, so the reported size and load cover both sides.
-            previous = cluster_view.stats(group_id)
-            stats = stats._replace(size=previous.size, load=previous.load)
+            stats = stats.with_load_of(cluster_view.stats(group_id))
         cluster_view.update_stats(group_id, stats, cluster_view.idle_since(group_id, stats, now))

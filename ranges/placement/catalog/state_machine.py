@@ -161,6 +161,7 @@ class ClusterCatalog:
     def read(self, request: Request, now: float) -> Answer | Wait:
         """Answer one query."""
         self.now = now
+        self.cluster_view.load.pd_requests += 1
         query = _QUERIES.get(type(request.message))
         if query is None:
             return Answer(Refused(f"the placement driver does not accept the query {type(request.message).__name__}"))

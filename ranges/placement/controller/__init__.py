@@ -7,4 +7,5 @@
 - `decommission`: drain and decommission requests, and the removal of empty nodes.
 - `consistency_check`: verification and comparison of a group's replicas.
 - `heartbeat_sender`: the heartbeat loop, which runs on every node.
+- `load_meter`: a node's measurement of its own load.
 """

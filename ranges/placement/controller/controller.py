@@ -22,6 +22,7 @@ from argosy.node.protocol.messages import (
     TransferLeader,
 )
 from argosy.node.protocol.state_machine import Request
+from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.admin import to_operator
 from argosy.ranges.placement.controller.consistency_check import check_group
@@ -49,6 +50,7 @@ from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.operators import (
     ChangeReplicas,
     MergeRanges,
+    MoveByLoad,
     Operator,
     RemoveDamaged,
     SplitByLoad,
@@ -89,7 +91,9 @@ class OperatorController:
             for merge in list(catalog.merges.pending.values()):
                 if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
                     yield Spawn(self._resolve_merge(context, merge))
-            for operator in schedule(catalog.refresh_view()):
+            cluster_view = catalog.refresh_view()
+            cluster_view.observe_load()
+            for operator in schedule(cluster_view):
                 yield Spawn(self.execute(context, operator))
             yield from self._decommissioner.remove_empty_nodes(context)
             yield Sleep(SCHEDULE_INTERVAL_SECONDS)
@@ -146,12 +150,12 @@ class OperatorController:
         """Run `action` while the groups in `targets` are reserved, and release them after a cooldown.
 
         A successful split at an explicit key has no cooldown, because a client may request thousands of splits, each on
-        the result of the previous one. A failed leadership transfer has changed nothing, so it gets only the short
+        the result of the previous one. A failed transfer, or a failed change for the sake of load, gets only the short
         cooldown if the range has lost a voter and needs repair.
         """
         cluster_view = context.catalog.cluster_view
         needs_cooldown = not (isinstance(operator, SplitBySize) and operator.split_key is not None)
-        is_transfer = isinstance(operator, MoveLeader)
+        yields_to_repair = isinstance(operator, MoveLeader | MoveByLoad | SplitByLoad)
         for group_id, target in targets.items():
             cluster_view.begin_operator(group_id, target, operator)
         done = yield from action
@@ -161,7 +165,7 @@ class OperatorController:
                 # The catalog already holds both sides, so there is no heartbeat to wait for.
                 cluster_view.record_split(group_id)
             else:
-                short_cooldown = done or (is_transfer and _has_dead_voter(context, group_id))
+                short_cooldown = done or (yields_to_repair and _has_dead_voter(context, group_id))
                 yield Spawn(
                     _release_after(context, group_id, COOLDOWN_SECONDS if short_cooldown else FAILURE_COOLDOWN_SECONDS)
                 )
@@ -177,8 +181,10 @@ class OperatorController:
                 return (yield from self._transfer_leader(context, group_id, node))
             case SplitBySize(group_id, split_key):
                 return (yield from self._split(context, group_id, split_key))
-            case SplitByLoad(group_id):
-                return (yield from self._split_by_load(context, group_id))
+            case MoveByLoad():
+                return (yield from self._move_by_load(context, operator))
+            case SplitByLoad(group_id, parts):
+                return (yield from self._split_by_load(context, group_id, parts))
             case MergeRanges(group_id, left):
                 return (yield from self._merge(context, group_id, left))
 
@@ -193,6 +199,21 @@ class OperatorController:
             return False
         old_voters = yield from self._move_leader_off(context, group_id, placement, voters)
         return bool(old_voters) and (yield from self._change_members(context, group_id, old_voters, voters, ()))
+
+    def _move_by_load(self, context: LeaderContext, operator: MoveByLoad) -> Coro[bool]:
+        """Move a replica if the voters differ, and then the leadership if it is to change."""
+        group_id, placement = operator.group_id, context.placement(operator.group_id)
+        if placement is None:
+            return False
+        if placement.voters != operator.voters and not (
+            yield from self._change_replicas(context, group_id, operator.voters)
+        ):
+            return False
+        if placement.leader == operator.leader:
+            return True
+        if not (yield from self._wait_until_placed(context, group_id, operator.voters)):
+            return False
+        return (yield from self._transfer_leader(context, group_id, operator.leader))
 
     def _remove_damaged(self, context: LeaderContext, group_id: int, voters: tuple[int, ...]) -> Coro[bool]:
         """Remove damaged replicas once a majority has verified and equal rows, because their nodes then delete them."""
@@ -330,12 +351,24 @@ class OperatorController:
         put = PutDescriptors(sides, tuple(min_next_replica_id(side) for side in sides))
         return type((yield from context.call_pd(put))) is Done
 
-    def _split_by_load(self, context: LeaderContext, group_id: int) -> Coro[bool]:
-        """Have the range sample its requests, and split it at the key that divides them evenly."""
+    def _split_by_load(self, context: LeaderContext, group_id: int, parts: int) -> Coro[bool]:
+        """Have the range sample its requests, and split it at the keys that divide them evenly.
+
+        The highest key comes first, so that each split applies to the group that this operator has reserved.
+        """
         reply = yield from self._poll_split_key(
-            context, group_id, FindLoadSplitKey(), LOAD_SPLIT_KEY_ATTEMPTS, POLL_SECONDS
+            context, group_id, FindLoadSplitKey(parts), LOAD_SPLIT_KEY_ATTEMPTS, POLL_SECONDS
         )
-        return type(reply) is SplitKeyResponse and (yield from self._split(context, group_id, reply.key))
+        load = context.catalog.cluster_view.load
+        if context.is_current and isinstance(reply, HotSpot | Refused):
+            load.record_no_split_key(group_id, reply if isinstance(reply, HotSpot) else None)
+        if type(reply) is not SplitKeyResponse:
+            return False
+        load.record_split(group_id)
+        for key in (reply.key, *reply.lower_keys):
+            if not (yield from self._split(context, group_id, key)):
+                return False
+        return True
 
     def _find_size_split_key(self, context: LeaderContext, group_id: int) -> Coro[bytes | None]:
         """Return the key that halves the range's bytes, or None. A range without such a key is marked unsplittable."""
@@ -373,6 +406,8 @@ def _target_placements(context: LeaderContext, operator: Operator) -> dict[int, 
             return {group_id: placement.with_voters(voters)}
         case MoveLeader(group_id, node) if placement is not None:
             return {group_id: placement._replace(leader=node)}
+        case MoveByLoad(group_id, voters, leader):
+            return {group_id: Placement(voters, (), leader)}
         case MergeRanges(group_id, left):
             return {group_id: context.placement(left), left: None}
     return {operator.group_id: None}

@@ -15,6 +15,7 @@ from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
+from argosy.ranges.placement.controller.load_meter import LoadMeter
 from argosy.ranges.placement.protocol.config import (
     BROKEN_LINK_SECONDS,
     LOAD_AVERAGE_SECONDS,
@@ -36,7 +37,8 @@ class ReplicaStats(NamedTuple):
     """A cheap summary of a local replica. Its report can change only if these numbers do.
 
     `term` is the term in which the replica leads, or 0 for a follower or a replica that is not a range. `epoch` is
-    (range version, configuration version). `size` is in bytes. `request_count` counts the requests received as leader.
+    (range version, configuration version). `size` is in bytes. `request_count` counts the requests received as leader,
+    and `work` holds the counters of what they cost the leader and each follower.
     """
 
     replica_id: int
@@ -44,6 +46,7 @@ class ReplicaStats(NamedTuple):
     epoch: tuple[int, int]
     size: int
     request_count: int
+    work: tuple[int, int] = (0, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +116,8 @@ class LocalReplicas:
         if type(machine) is not RangeStateMachine:
             return ReplicaStats(replica.replica_id, 0, (0, 0), 0, 0)
         epoch = machine.range_version, machine.configuration.version
-        return ReplicaStats(replica.replica_id, replica.leader_term, epoch, machine.size, machine.request_count)
+        work = machine.work, machine.command_work
+        return ReplicaStats(replica.replica_id, replica.leader_term, epoch, machine.size, machine.request_count, work)
 
     def describe(self, group_id: int) -> LocalReplica | None:
         """Return the full description of the group's local replica, or None if there is none."""
@@ -181,17 +185,18 @@ CallPd = Callable[[Any, float], Coro[Any]]
 
 
 class _Reported(NamedTuple):
-    """The last acknowledged report of a group. `epoch`, `size` and `load` are set only if `term` is not 0."""
+    """The last acknowledged report of a group. The fields after `term` are set only if `term` is not 0."""
 
     replica_id: int
     term: int
     epoch: tuple[int, int]
     size: int
     load: int
+    work: tuple[int, int] = (0, 0)
 
 
 class HeartbeatSender:
-    """The sender of one node's heartbeats.
+    """The sender of one node's heartbeats. `busy_seconds` returns the total time for which the node has been busy.
 
     Invariants:
 
@@ -200,9 +205,11 @@ class HeartbeatSender:
     - An inactive group costs nothing, and a descriptor is built only for a group with something to report.
     """
 
-    def __init__(self, replicas: LocalReplicas, call_pd: CallPd) -> None:
+    def __init__(self, replicas: LocalReplicas, call_pd: CallPd, busy_seconds: Callable[[], float] = float) -> None:
         self._replicas = replicas
         self._call_pd = call_pd
+        self._busy_seconds = busy_seconds
+        self._meter = LoadMeter()
         self._pd_term = 0
         self._address_version = self._sequence = 0
         self._full_sync = True
@@ -246,12 +253,15 @@ class HeartbeatSender:
         now = self._replicas.now()
         elapsed, self._sampled_at = now - self._sampled_at, now
         weight = 1 - exp(-elapsed / LOAD_AVERAGE_SECONDS)
-        for group_id in sorted({*self._replicas.take_changed(), *self._loads}):
+        sampled: list[tuple[int, ReplicaStats | None]] = []
+        for group_id in sorted({*self._replicas.take_changed(), *self._loads, *self._meter.active}):
             stats = self._replicas.stats(group_id)
             load = self._loads.pop(group_id, 0.0)
             if stats is None:
                 self._request_counts.pop(group_id, None)
+                self._meter.sample_range(group_id, (0, 0), (0, 0), elapsed)
             else:
+                self._meter.sample_range(group_id, (stats.term, stats.epoch[0]), stats.work, elapsed)
                 request_count, range_version = self._request_counts.get(group_id, (0, stats.epoch[0]))
                 if stats.request_count:
                     self._request_counts[group_id] = stats.request_count, stats.epoch[0]
@@ -261,6 +271,9 @@ class HeartbeatSender:
                     load += ((stats.request_count - request_count) / elapsed - load) * weight
                 if load >= 1:
                     self._loads[group_id] = load
+            sampled.append((group_id, stats))
+        self._meter.sample_node(self._busy_seconds(), elapsed)
+        for group_id, stats in sampled:
             if self._has_changed(group_id, stats):
                 self._dirty.add(group_id)
 
@@ -307,6 +320,8 @@ class HeartbeatSender:
             tuple(self._replicas.quarantined()[:RANGES_PER_HEARTBEAT_MAX]),
             tuple(self._replicas.inconsistent()[:RANGES_PER_HEARTBEAT_MAX]),
             self._replicas.unreachable()[:RANGES_PER_HEARTBEAT_MAX],
+            self._meter.busy_percent,
+            self._meter.minor_work,
         )
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:
@@ -334,7 +349,8 @@ class HeartbeatSender:
         stats = local.stats
         if not stats.term or local.descriptor is None:
             return None
-        return RangeReport(local.descriptor, local.next_replica_id, stats.term, stats.size, self._load(local.group_id))
+        load, (work, follower_work) = self._load(local.group_id), self._meter.work(local.group_id)
+        return RangeReport(local.descriptor, local.next_replica_id, stats.term, stats.size, load, work, follower_work)
 
     def _load(self, group_id: int) -> int:
         load = int(self._loads.get(group_id, 0.0))
@@ -344,7 +360,8 @@ class HeartbeatSender:
         report, replica_id = self._range_report(local), local.stats.replica_id
         if report is None:
             return self._follower_reports.setdefault(replica_id, _Reported(replica_id, 0, (0, 0), 0, 0))
-        return _Reported(replica_id, report.term, report.descriptor.epoch, report.size, report.load)
+        work = self._meter.work(local.group_id)
+        return _Reported(replica_id, report.term, report.descriptor.epoch, report.size, report.load, work)
 
     def _has_changed(self, group_id: int, stats: ReplicaStats | None) -> bool:
         reported = self._reported.get(group_id)
@@ -358,7 +375,7 @@ class HeartbeatSender:
         has_drifted = _changed_enough(stats.size, reported.size, 0) or _changed_enough(
             load, reported.load, REPORTED_LOAD_MIN
         )
-        return stats.epoch != reported.epoch or has_drifted
+        return stats.epoch != reported.epoch or has_drifted or self._meter.has_changed(group_id, reported.work)
 
 
 def _changed_enough(current: int, previous: int, min_delta: int) -> bool:

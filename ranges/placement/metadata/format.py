@@ -9,10 +9,11 @@ from dataclasses import dataclass
 
 from argosy.node.base.codec import decode, decode_plain, encode, encode_plain
 from argosy.node.protocol.state_machine import StateView
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, encode_key
 from argosy.ranges.placement.metadata.range_index import RangeEntry
-from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
 
 CATALOG_START = b"\x00"
 CATALOG_END = b"\x01"
@@ -106,7 +107,7 @@ class CatalogStorage:
 
     def put_settings(self, settings: ClusterSettings) -> None:
         """Write the cluster settings."""
-        self._view.put(_SETTINGS_KEY, EMPTY_SUFFIX, encode(settings))
+        self._view.put(_SETTINGS_KEY, EMPTY_SUFFIX, _encode_settings(settings))
 
     def node_for_token(self, token: bytes) -> int | None:
         """Return the node that joined with this token, if any."""
@@ -175,9 +176,22 @@ def bootstrap_rows(
         (_NEXT_IDS_KEY, EMPTY_SUFFIX, encode_plain((2, 2))),
         _encode_node(NodeRecord(1, 0, "up", address, labels)),
         (_UPPER_BOUND_KEY, EMPTY_SUFFIX, (1).to_bytes(8)),
-        (_SETTINGS_KEY, EMPTY_SUFFIX, encode(settings or ClusterSettings())),
+        (_SETTINGS_KEY, EMPTY_SUFFIX, _encode_settings(settings or NEW_CLUSTER_SETTINGS)),
     ]
     return sorted(rows)
+
+
+def _encode_settings(settings: ClusterSettings) -> bytes:
+    """Encode the settings, and omit `balance_load` if it is off.
+
+    Replicas may apply one logged `SetSettings` before and after an upgrade, and must store the same bytes for it.
+    """
+    if settings.balance_load:
+        return encode(settings)
+    splitting = settings.split_bytes, settings.split_load
+    return encode(
+        (Tag.CLUSTER_SETTINGS, settings.replicas, *splitting, settings.dead_milliseconds, settings.merge_bytes)
+    )
 
 
 def _encode_node(row: NodeRecord) -> CatalogRow:

@@ -3,6 +3,7 @@
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.placement.protocol.config import (
     RANGES_PER_LOOKUP_MAX,
 )
@@ -19,7 +20,11 @@ class ListNodes(PdQuery, Message, frozen=True, tag=Tag.LIST_NODES):
 
 
 class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
-    """A node's administrative state, liveness, replica and leader counts, and reason for rejecting writes."""
+    """A node's administrative state, liveness, replica and leader counts, and reason for rejecting writes.
+
+    `busy_percent` is the share of its time in which the node is not waiting for work. `work` estimates what its
+    leaders, followers and placement driver cost, in gets per second. Both are 0 for a node that is not responding.
+    """
 
     node: int
     address: str
@@ -31,6 +36,8 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
     replicas: int
     leaders: int
     write_stall_reason: str
+    busy_percent: int = 0
+    work: int = 0
 
 
 class ListNodesResponse(Message, frozen=True, tag=Tag.LIST_NODES_RESPONSE):
@@ -51,12 +58,18 @@ class ListRanges(PdQuery, Message, frozen=True, tag=Tag.LIST_RANGES):
 
 
 class RangeStatus(Message, frozen=True, tag=Tag.RANGE_STATUS):
-    """A range as last reported. `leader` is 0 if no leader has reported it in the placement driver's current term."""
+    """A range as last reported. `leader` is 0 if no leader has reported it in the placement driver's current term.
+
+    `load` is in requests per second. `work` estimates what they cost the leader, in gets per second, and is 0 for less
+    than 1% of the work that its node leads. `hot_spot` is the pattern that keeps the range from being split by load.
+    """
 
     descriptor: RangeDescriptor
     leader: int
     size: int
     load: int
+    work: int = 0
+    hot_spot: HotSpot | None = None
 
 
 class ListRangesResponse(Message, frozen=True, tag=Tag.LIST_RANGES_RESPONSE):
@@ -109,6 +122,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `replaced`: the most recent damaged replicas whose removal this leader has seen.
     - `inconsistent`: the groups whose replicas differ without a majority.
     - `broken_links`: the pairs of running nodes that cannot connect to each other, the smaller id first.
+    - `hot_spots`: the overloaded ranges that no split can relieve. They do not make the cluster unhealthy.
     """
 
     healthy: bool
@@ -131,3 +145,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     replaced: tuple[tuple[int, int], ...] = ()
     inconsistent: tuple[int, ...] = ()
     broken_links: tuple[tuple[int, int], ...] = ()
+    hot_spots: tuple[HotSpot, ...] = ()

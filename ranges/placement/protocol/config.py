@@ -1,7 +1,7 @@
 """Constants of the placement driver. Values that users can change are in `ClusterSettings`."""
 
 from argosy.node.base.config import OUTBOX_BYTES_MAX, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT
-from argosy.ranges.base.config import LOAD_SAMPLING_SECONDS
+from argosy.ranges.base.config import LOAD_SAMPLING_SECONDS, LOAD_SAMPLING_SECONDS_MAX
 
 # Messages
 TIMESTAMPS_PER_REQUEST_MAX = 65_536
@@ -49,6 +49,37 @@ MERGE_IDLE_SECONDS = 600.0  # a range may merge after this long without splits, 
 MERGE_BUDGET = 1
 LOAD_SPLIT_BUDGET = 2  # per scheduling round; small, because each load split first samples for seconds
 
+# Balancing by load. Work is in gets per second. Factors and fractions refer to the mean pressure on the nodes.
+WORK_AVERAGE_SECONDS = 3.0  # time constant of the moving average of work
+BUSY_AVERAGE_SECONDS = 2.0
+WORK_CHANGE_FRACTION = 0.0625  # a range's work is reported again after changing by this fraction of itself
+WARM_WORK_MIN = 5  # A range is warm if it has this much work,
+WARM_WORK_FRACTION = 0.01  # and this fraction of the work that its node leads.
+PD_REQUEST_WORK = 1.0  # the work of one query to the placement driver
+BUSY_PERCENT = 60  # a node that is busy for less of its time is never relieved
+OVERLOAD_FACTOR = 1.15  # a busy node is overloaded above this pressure
+OVERLOAD_SECONDS = 4.0  # shorter bursts are ignored
+RELIEVED_FACTOR = 1.05  # a round stops relieving a node at this pressure
+LOAD_MARGIN_FRACTION = 0.1  # the receiver of a move must end up this far below the former pressure on the source
+SPARE_PERCENT_MIN = 5  # the receiver must be less busy than the source by this many percentage points
+REPLICA_MOVE_DISCOUNT = 0.5  # on the gain of a move that copies data, compared with a leadership transfer
+LOAD_SPLIT_MIN_FRACTION = 0.25  # a range that puts less pressure on a node is not split for its sake
+LOAD_SETTLE_SECONDS_MAX = 15.0  # the longest wait for the operators on warm ranges to end
+LOAD_HOLD_SECONDS = 10.0  # after a range's second move; it doubles with each further move
+LOAD_HOLD_SECONDS_MAX = 600.0  # a range that then stays in place for as long again starts afresh
+COUNT_MOVE_FACTOR = 1.05  # a move that evens out counts may always raise a node's pressure this far
+COUNT_MOVE_BUSY_PERCENT = 45  # and, while no node is busy, as far as would make it this busy
+HANDICAP_MIN, HANDICAP_MAX = 1.5, 4.0  # smaller differences in speed cannot be told from the effects of batching
+HANDICAP_GROWTH = 1.04  # per round, so that a snapshot or a pause does not mark a node as slow
+HANDICAP_DECAY_SECONDS = 600.0
+RESAMPLE_SECONDS = 60.0  # before a range without a split key is sampled again
+HOT_SPOT_EXPIRY_SECONDS = 150.0  # a hot spot is reported for this long after its last sampling,
+HOT_SPOT_COOLED_FRACTION = 0.25  # unless its range's work falls below this fraction of what it was then
+HOT_SPOTS_SHOWN_MAX = 100
+LOAD_SOURCES_MAX = 4  # The nodes relieved in one round,
+LOAD_RANGES_COMPARED = 16  # and the ranges
+LOAD_TARGETS_COMPARED = 6  # and receivers considered for each move.
+
 # Drain and decommission plans
 PLAN_OPERATORS_PER_STEP = 100  # about 50 µs each, so a step blocks the loop for about 5 ms
 PLAN_PAUSE_SECONDS = 0.002  # between steps, to let other work run
@@ -70,13 +101,13 @@ COMMAND_ATTEMPTS = 8  # POLL_SECONDS apart
 FREEZE_TIMEOUT_SECONDS = 4.0  # a merge is aborted if its freeze is not durable everywhere by then
 FREEZE_POLL_SECONDS = 0.1
 DURABLE_TIMEOUT_SECONDS = 1.0  # for a replica to answer GetDurableState
-LOAD_SPLIT_KEY_ATTEMPTS = 40  # polls for a load split key, POLL_SECONDS apart
+LOAD_SPLIT_KEY_ATTEMPTS = 52  # polls for a load split key, POLL_SECONDS apart
 SPLIT_KEY_ATTEMPTS = 1_000  # steps of the scan for a size split key
 SPLIT_KEY_PAUSE_SECONDS = 0.01  # between steps; about the length of one, to let other work run
 COOLDOWN_SECONDS = 3.0  # after an operator, so that heartbeats report its effect before the next one
 FAILURE_COOLDOWN_SECONDS = 10.0
 
-assert LOAD_SPLIT_KEY_ATTEMPTS * POLL_SECONDS > 2 * LOAD_SAMPLING_SECONDS, (
+assert LOAD_SPLIT_KEY_ATTEMPTS * POLL_SECONDS > LOAD_SAMPLING_SECONDS + LOAD_SAMPLING_SECONDS_MAX, (
     "polling must outlast a second sampling period after a leader change"
 )
 assert WINDOW_TIMESTAMPS > 4 * TIMESTAMPS_PER_REQUEST_MAX, "a window must serve several requests before it is extended"
@@ -89,6 +120,9 @@ assert OPERATOR_BUDGET // HEAVY_RANGE_COST * SNAPSHOT_CHUNKS_IN_FLIGHT * SNAPSHO
 )
 assert LEADER_STALL_SECONDS > 2 * NODE_HEARTBEAT_SECONDS, "the leader's own heartbeats must prevent false stalls"
 assert MERGE_IDLE_SECONDS > 10 * FAILURE_COOLDOWN_SECONDS, "a new split must not be merged back at once"
+assert COUNT_MOVE_FACTOR < OVERLOAD_FACTOR and COUNT_MOVE_BUSY_PERCENT < BUSY_PERCENT, (
+    "a move that evens out counts must not overload a node"
+)
 assert FREEZE_TIMEOUT_SECONDS > 10 * FREEZE_POLL_SECONDS, "a freeze must have time to become durable"
 assert COOLDOWN_SECONDS > NODE_HEARTBEAT_SECONDS + NODE_HEARTBEAT_TIMEOUT_SECONDS, (
     "an operator's effects must be reported during its cooldown"

@@ -92,17 +92,23 @@ class JoinResponse(Message, frozen=True, tag=Tag.JOIN_RESPONSE):
 
 
 class RangeReport(Message, frozen=True, tag=Tag.RANGE_REPORT):
-    """A leader's report on its range. `size` is in bytes, and `load` in requests per second."""
+    """A leader's report on its range. `size` is in bytes, and `load` in requests per second.
+
+    `work` and `follower_work` estimate what the range costs its leader and each follower, in gets per second. Both are
+    0 unless the range is warm (`ranges/placement/controller/load_meter.py`).
+    """
 
     descriptor: RangeDescriptor
     next_replica_id: int
     term: int
     size: int
     load: int
+    work: int = 0
+    follower_work: int = 0
 
     def check(self) -> None:
         """Raise ValueError if a number is negative."""
-        require_non_negative(self.next_replica_id, self.term, self.size, self.load)
+        require_non_negative(self.next_replica_id, self.term, self.size, self.load, self.work, self.follower_work)
 
 
 class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
@@ -118,6 +124,8 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     - `quarantined`, `inconsistent`: (group id, replica id) of damaged replicas, and groups whose replicas differ
       without a majority. Every heartbeat repeats both.
     - `unreachable`: the nodes to which it has had no connection for `BROKEN_LINK_SECONDS`.
+    - `busy_percent`, `minor_work`: how busy its event loop is, and the work of the ranges that it leads and that are
+      not warm.
     """
 
     node: int
@@ -136,10 +144,12 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     quarantined: tuple[tuple[int, int], ...] = ()
     inconsistent: tuple[int, ...] = ()
     unreachable: tuple[int, ...] = ()
+    busy_percent: int = 0
+    minor_work: int = 0
 
     def check(self) -> None:
         """Raise ValueError if a field exceeds its limit."""
-        require_non_negative(self.node, self.incarnation)
+        require_non_negative(self.node, self.incarnation, self.busy_percent, self.minor_work)
         require_address(self.address)
         require_labels(self.labels)
         require(
@@ -249,10 +259,9 @@ class ClusterSettings(Message, frozen=True, tag=Tag.CLUSTER_SETTINGS):
     - `dead_milliseconds`: the silence after which a node is dead and its replicas are rebuilt elsewhere.
     - `merge_bytes`: idle neighbors merge if their combined size is below this and below half of `split_bytes` (0:
       never).
+    - `balance_load`: whether ranges split and move to relieve overloaded nodes.
 
-    Load splits are off by default. A node runs all of its ranges in one process, so a split alone gives a busy range no
-    more CPU. They help a cluster with few ranges and several nodes; about half of one node's capacity is then a good
-    threshold.
+    The defaults are the values for stored settings that lack a field. A new cluster gets `NEW_CLUSTER_SETTINGS`.
     """
 
     replicas: int = 3
@@ -260,11 +269,15 @@ class ClusterSettings(Message, frozen=True, tag=Tag.CLUSTER_SETTINGS):
     split_load: int = 0
     dead_milliseconds: int = 300_000
     merge_bytes: int = 16 << 20
+    balance_load: bool = False
 
     def check(self) -> None:
         """Raise ValueError if a setting is invalid."""
         require_non_negative(self.split_bytes, self.split_load, self.dead_milliseconds, self.merge_bytes)
         require(self.replicas in (1, 3, 5, 7), f"the number of replicas must be 1, 3, 5 or 7, not {self.replicas}")
+
+
+NEW_CLUSTER_SETTINGS = ClusterSettings(balance_load=True)
 
 
 class SetSettings(PdCommand, Message, frozen=True, tag=Tag.SET_SETTINGS):

@@ -1,6 +1,7 @@
 """The scheduler, which derives operators from a view of the cluster without doing any I/O.
 
 - `policy`: the scheduling rules and their order.
+- `load`: balancing by load.
 - `operators`: the changes that the scheduler can request.
 - `cluster_view`: the scheduler's input, which is updated incrementally.
 - `range_info`: the view's record of one group.

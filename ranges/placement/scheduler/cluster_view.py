@@ -28,8 +28,9 @@ from argosy.ranges.placement.protocol.config import (
     UNSPLITTABLE_RECHECK_FRACTION,
 )
 from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.ranges.placement.scheduler.load.view import LoadView, RangeLoad
 from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
-from argosy.ranges.placement.scheduler.operators import Operator
+from argosy.ranges.placement.scheduler.operators import MoveByLoad, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
 
@@ -61,6 +62,7 @@ class ClusterView:
       threshold. Neither contains a reserved group or the placement driver's group.
     - Two neighbors are a merge candidate exactly while both are mergeable and their combined size is below the merge
       threshold.
+    - `load` counts the work of each warm range for the placement under which the range is indexed.
     """
 
     def __init__(self, settings: ClusterSettings) -> None:
@@ -71,6 +73,7 @@ class ClusterView:
         self._index = PlacementIndex()
         self._ranges: dict[int, RangeInfo] = {}
         self.merge_candidates = MergeCandidates(self._ranges)
+        self.load = LoadView()
         self.oversized: SortedSet[int] = SortedSet()
         self.overloaded: dict[int, None] = {}  # in insertion order, so that each range gets its turn
         self.target_placements: dict[int, Placement] = {}
@@ -127,9 +130,8 @@ class ClusterView:
     def is_mergeable(self, group_id: int) -> bool:
         """Return whether the range is small, has no load and is not reserved by an operator."""
         stats = self.stats(group_id)
-        return (
-            self._is_schedulable(group_id) and stats.term > 0 and stats.size < self.merge_threshold() and not stats.load
-        )
+        is_small = stats.term > 0 and stats.size < self.merge_threshold()
+        return is_small and self._is_schedulable(group_id) and not stats.is_active
 
     def idle_since(self, group_id: int, stats: RangeStats, now: float) -> float:
         """Return the time since which the range has been idle in this term, given its newly reported `stats`.
@@ -137,7 +139,7 @@ class ClusterView:
         The idle time restarts at the first report, and whenever the range has load or its size or version changes.
         """
         info = self._ranges.get(group_id)
-        if info is None or not info.stats.term or stats.load:
+        if info is None or not info.stats.term or stats.is_active:
             return now
         previous = info.stats
         return info.idle_since if (stats.range_version, stats.size) == (previous.range_version, previous.size) else now
@@ -207,6 +209,15 @@ class ClusterView:
         self.now = now
         self._index.update_hosts({node: view.host for node, view in nodes.items() if view.host})
 
+    def observe_load(self) -> None:
+        """Update the judgements that depend on how long a load has lasted. Call this before each scheduling round."""
+        nodes = [
+            node
+            for node, view in sorted(self.nodes.items())
+            if view.state == "up" and view.silent_seconds < SUSPECT_SECONDS and not view.write_stall_reason
+        ]
+        self.load.observe(self.now, nodes, self.stats(PD_GROUP_ID).leader, self.target_placements)
+
     def set_members(self, group_id: int, voters: Sequence[int], learners: Sequence[int] = ()) -> None:
         """Set the nodes of the group's voters and learners, adding the group if it is new."""
         members = self._interner.intern((tuple(sorted(voters)), tuple(sorted(learners))))
@@ -232,6 +243,7 @@ class ClusterView:
             self.set_left_neighbor(info.right, 0)
         self._reindex(group_id, info, None)
         del self._ranges[group_id]
+        self.load.set_range(group_id, None)
         self._unsplittable.pop(group_id, None)
         self.oversized.discard(group_id)
         self.overloaded.pop(group_id, None)
@@ -264,6 +276,7 @@ class ClusterView:
         ):
             table.clear()
         self.merge_candidates.clear()
+        self.load = LoadView()
         for group_id, info in self._ranges.items():
             info.stats, info.idle_since = UNKNOWN_STATS, 0.0
             self._reindex(group_id, info, self.placement(group_id))
@@ -296,6 +309,8 @@ class ClusterView:
         self.operator_costs[group_id] = self.operator_cost(group_id)
         if operator is not None:
             self.operators[group_id] = operator
+        if isinstance(operator, MoveByLoad):
+            self.load.record_move(group_id)
         self._refresh(group_id)
 
     def end_operator(self, group_id: int, done: bool) -> None:
@@ -316,7 +331,7 @@ class ClusterView:
         """Halve the range's size and load after a split that the catalog has stored, and release it at once."""
         info = self._ranges.get(group_id)
         if info is not None:
-            info.stats = info.stats._replace(size=info.stats.size // 2, load=info.stats.load // 2)
+            info.stats = info.stats.with_load_of(info.stats, 2)
         self.release(group_id)
 
     def mark_unsplittable(self, group_id: int) -> None:
@@ -349,6 +364,10 @@ class ClusterView:
             return
         self._reindex(group_id, info, self.target_placements.get(group_id) or self.placement(group_id))
         stats, settings = info.stats, self.settings
+        if stats.work and info.placement is not None:
+            self.load.set_range(group_id, RangeLoad(info.placement, stats.work, stats.follower_work))
+        elif group_id in self.load.ranges:
+            self.load.set_range(group_id, None)
         is_schedulable = self._is_schedulable(group_id)
         is_oversized = is_schedulable and 0 < settings.split_bytes < stats.size and group_id not in self._unsplittable
         is_overloaded = is_schedulable and not is_oversized and 0 < settings.split_load < stats.load

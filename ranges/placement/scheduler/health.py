@@ -15,7 +15,7 @@ from argosy.ranges.placement.protocol.admin import (
     NodeStatus,
     RangeStatus,
 )
-from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.config import HOT_SPOTS_SHOWN_MAX, NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import DrainProgressResponse
 from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
@@ -39,7 +39,8 @@ def actual_placements(cluster_view: ClusterView) -> list[tuple[Placement, set[in
 
 
 def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> ListNodesResponse:
-    """Return the status of every node, with its replica and leader counts."""
+    """Return the status of every node, with its replica and leader counts and its load."""
+    alive = alive_nodes(cluster_view)
     replicas: Counter[int] = Counter()
     leaders: Counter[int] = Counter()
     for placement, members in actual_placements(cluster_view):
@@ -59,6 +60,8 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
                 replicas[node],
                 leaders[node],
                 cluster_view.nodes[node].write_stall_reason,
+                cluster_view.load.busy(node) if node in alive else 0,
+                cluster_view.load.work(node) if node in alive else 0,
             )
             for node, row in sorted(rows.items())
         )
@@ -73,7 +76,8 @@ def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: Lis
         if len(ranges) == request.count:
             return ListRangesResponse(tuple(ranges), descriptor.start)
         stats = cluster_view.stats(descriptor.group_id)
-        ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load))
+        hot_spot = cluster_view.load.hot_spot(descriptor.group_id)
+        ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load, stats.work, hot_spot))
     return ListRangesResponse(tuple(ranges), None)
 
 
@@ -174,6 +178,7 @@ def cluster_status(
         ),
         inconsistent=tuple(sorted(cluster_view.inconsistent)),
         broken_links=broken_links,
+        hot_spots=tuple(islice(cluster_view.load.hot_spots(), HOT_SPOTS_SHOWN_MAX)),
     )
 
 

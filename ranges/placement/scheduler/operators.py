@@ -40,12 +40,25 @@ class SplitBySize:
 
 @dataclass(frozen=True, slots=True)
 class SplitByLoad:
-    """An operator that splits the range at a key that divides its requests evenly, if there is one."""
+    """An operator that splits the range into `parts` with equal shares of its requests, if keys allow that."""
 
     group_id: int
+    parts: int = 2
 
     def __str__(self) -> str:
         return f"g{self.group_id} split by load"
+
+
+@dataclass(frozen=True, slots=True)
+class MoveByLoad:
+    """An operator that relieves a node, by placing the range's voters on these nodes and its leader on `leader`."""
+
+    group_id: int
+    voters: tuple[int, ...]
+    leader: int
+
+    def __str__(self) -> str:
+        return f"g{self.group_id} led by n{self.leader} on " + " ".join(f"n{node}" for node in self.voters)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +72,7 @@ class MergeRanges:
         return f"g{self.group_id} joins g{self.left}"
 
 
-Operator = ChangeReplicas | RemoveDamaged | SplitBySize | SplitByLoad | MoveLeader | MergeRanges
+Operator = ChangeReplicas | RemoveDamaged | SplitBySize | SplitByLoad | MoveLeader | MoveByLoad | MergeRanges
 
 
 def operator_groups(operator: Operator) -> tuple[int, ...]:

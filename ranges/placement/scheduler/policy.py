@@ -1,8 +1,8 @@
 """The scheduling rules, which derive the next operators from a cluster view.
 
-The rules aim for enough replicas, none on dead or decommissioning nodes, no two on one host, small ranges, evenly
-spread replicas and leaders, and few partners per node (copysets). Scheduling converges because each operator improves
-one of these measures without worsening any that comes earlier in `SCHEDULING_RULES`.
+The rules aim for enough replicas, none on dead or decommissioning nodes, no two on one host, small ranges, no
+overloaded node, evenly spread replicas and leaders, and few partners per node (copysets). Scheduling converges because
+each operator improves one of these measures without worsening any that comes earlier in `SCHEDULING_RULES`.
 
 A round costs time in proportion to the work to do: about 1 ms for an idle cluster of 100 nodes and 100,000 ranges.
 """
@@ -22,6 +22,7 @@ from argosy.ranges.placement.protocol.config import (
     REPLICA_TOLERANCE_PERCENT,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.load.rule import balance_load
 from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
@@ -86,8 +87,9 @@ def split_by_load(projection: ProjectedView) -> Iterator[Operator]:
 
     They take turns, so that a range that cannot be split (one hot key) does not occupy the budget permanently.
     """
+    load = projection.cluster_view.load
     for group_id in projection.cluster_view.overloaded:
-        if projection.can_split(group_id):
+        if projection.can_split(group_id) and (load.may_sample(group_id) or load.hot_spot(group_id) is None):
             yield projection.plan_split(group_id, by_load=True)
 
 
@@ -143,7 +145,10 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
             for placement in sorted(projection.index.by_leader[leader, node]):
                 if counts[leader] - counts[node] <= tolerance:
                     break
-                if projection.can_change(placement) and (group_id := projection.next_free_group(placement)) is not None:
+                if not projection.can_change(placement):
+                    continue
+                group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
+                if group_id is not None:
                     moved = True
                     yield projection.plan_leader(group_id, placement, node)
 
@@ -154,6 +159,7 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
 # - A large range is slow to move, so it is split before it is moved.
 # - A load split first samples for some seconds and may find no key, so these get only a small budget.
 # - Host diversity affects safety, whereas balance affects only speed.
+# - Load comes before counts, which only stand in for it. The count rules never undo its moves.
 # - Merges wait until everything else is in order.
 #
 # Leadership transfers follow the replicas and copy no data, so `schedule` adds them last, with a separate limit.
@@ -163,6 +169,7 @@ SCHEDULING_RULES: tuple[tuple[Callable[[ProjectedView], Iterator[Operator]], int
     (split_by_size, OPERATOR_BUDGET),
     (split_by_load, LOAD_SPLIT_BUDGET),
     (diversify, OPERATOR_BUDGET),
+    (balance_load, OPERATOR_BUDGET // 2),
     (balance_replicas, OPERATOR_BUDGET // 2),
     (merge_idle, MERGE_BUDGET),
 )
@@ -282,24 +289,18 @@ def _next_balance_operator(projection: ProjectedView) -> Operator | None:
 
 
 def _balance_between(projection: ProjectedView, source: int, target: int) -> Operator | None:
-    """Plan to move one replica from `source` to `target`, preferring few new partners and then a follower.
-
-    An unreplicated range stays in place until there are enough nodes to replicate it. If such ranges were spread over
-    two nodes, the failure of either node would stop some of them.
-    """
+    """Plan to move one replica from `source` to `target`, preferring few new partners and then a follower."""
     best: tuple[tuple[int, int, bool, Placement], int, tuple[int, ...]] | None = None
     for placement in projection.movable_placements(source):
-        if target in placement.voters or len(placement.voters) == 1 < projection.cluster_view.settings.replicas:
+        voters = projection.replaced_voter(placement, source, target)
+        if voters is None:
             continue
-        rest = tuple(node for node in placement.voters if node != source)
-        if projection.colocation((*rest, target)) > projection.colocation(placement.voters):
-            continue
-        rank = (*projection.new_partners(target, rest), placement.leader == source, placement)
+        rank = (*projection.new_partners(target, voters[:-1]), placement.leader == source, placement)
         if best is not None and rank >= best[0]:
             continue
-        group_id = projection.next_free_group(placement)
+        group_id = projection.group_to_even_counts(placement, placement.with_voters(voters))
         if group_id is not None:
-            best = (rank, group_id, (*rest, target))
+            best = (rank, group_id, voters)
     return None if best is None else projection.plan_replicas(best[1], best[0][-1], best[2])
 
 

@@ -4,7 +4,14 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import SCATTER_WIDTH, SUSPECT_SECONDS
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
-from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, SplitByLoad, SplitBySize
+from argosy.ranges.placement.scheduler.load.pressure import ProjectedPressure
+from argosy.ranges.placement.scheduler.operators import (
+    ChangeReplicas,
+    MergeRanges,
+    MoveByLoad,
+    SplitByLoad,
+    SplitBySize,
+)
 from argosy.ranges.placement.scheduler.placement_index import Placement
 
 
@@ -48,6 +55,7 @@ class ProjectedView:
         self.index = cluster_view.index
         self._counts = self.index.counts.copy()
         self.replicas, self.leaders = self._counts.replicas, self._counts.leaders
+        self.pressure = ProjectedPressure(cluster_view.load, self.targets)
 
     # -- queries -----------------------------------------------------------------------------------------------------
 
@@ -112,6 +120,27 @@ class ProjectedView:
             queue.pop()
         return queue[-1] if queue else None
 
+    def group_to_even_counts(self, placement: Placement, target: Placement) -> int | None:
+        """Return the first unreserved range with this placement that can move to `target` without harming the load."""
+        group_id = self.next_free_group(placement)
+        if group_id is None or not self.cluster_view.settings.balance_load:
+            return group_id
+        for group_id in reversed(self._queues[placement]):
+            if group_id not in self.reserved and self.pressure.allows_count_move(group_id, target):
+                return group_id
+        return None
+
+    def replaced_voter(self, placement: Placement, source: int, target: int) -> tuple[int, ...] | None:
+        """Return the voters with `target` in place of `source`, or None if balancing must not make that change.
+
+        An unreplicated range stays in place until there are enough nodes to replicate it. If such ranges were spread
+        over two nodes, the failure of either node would stop some of them.
+        """
+        if target in placement.voters or len(placement.voters) == 1 < self.cluster_view.settings.replicas:
+            return None
+        voters = (*[node for node in placement.voters if node != source], target)
+        return voters if self.colocation(voters) <= self.colocation(placement.voters) else None
+
     def free_pd_placement(self) -> Placement | None:
         """Return the placement of the placement driver's group, or None if that group is reserved."""
         busy = PD_GROUP_ID in self.cluster_view.target_placements or PD_GROUP_ID in self.reserved
@@ -171,10 +200,15 @@ class ProjectedView:
         self._reserve(group_id, placement, placement._replace(leader=node))
         return MoveLeader(group_id, node)
 
-    def plan_split(self, group_id: int, by_load: bool = False) -> SplitBySize | SplitByLoad:
-        """Plan to split the range."""
+    def plan_load_move(self, group_id: int, placement: Placement, target: Placement) -> MoveByLoad:
+        """Plan to move the range's leader or one of its replicas, to relieve a node."""
+        self._reserve(group_id, placement, target)
+        return MoveByLoad(group_id, target.voters, target.leader)
+
+    def plan_split(self, group_id: int, by_load: bool = False, parts: int = 2) -> SplitBySize | SplitByLoad:
+        """Plan to split the range. Only a split by load can have more than two parts."""
         self.reserved.add(group_id)
-        return SplitByLoad(group_id) if by_load else SplitBySize(group_id)
+        return SplitByLoad(group_id, parts) if by_load else SplitBySize(group_id)
 
     def plan_merge(self, group_id: int, left: int, placement: Placement) -> MergeRanges:
         """Plan to merge the range into its left neighbor."""
@@ -188,6 +222,7 @@ class ProjectedView:
         if group_id != PD_GROUP_ID:
             self._counts.add(placement, -1)
             self._counts.add(target, 1)
+            self.pressure.move(group_id, target)
 
 
 def _ordered_pair(one: int, other: int) -> tuple[int, int]:

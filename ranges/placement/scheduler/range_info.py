@@ -7,19 +7,36 @@ record instead of keeping their own maps, and equal values are interned (`node/b
 from math import inf
 from typing import NamedTuple
 
+from argosy.ranges.placement.protocol.config import REPORTED_LOAD_MIN
 from argosy.ranges.placement.scheduler.placement_index import Placement
 
 MemberNodes = tuple[tuple[int, ...], tuple[int, ...]]  # (nodes of the voters, nodes of the learners)
 
 
 class RangeStats(NamedTuple):
-    """A range's last report: the leader's term and node, size in bytes, requests per second and range version."""
+    """A range's last report, with the term and node of the leader that sent it. `RangeReport` defines the figures."""
 
     term: int
     leader: int
     size: int
     load: int
     range_version: int = 0
+    work: int = 0
+    follower_work: int = 0
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the range has too many requests, or too costly ones, to be merged."""
+        return self.load > 0 or self.work > REPORTED_LOAD_MIN
+
+    def with_load_of(self, other: "RangeStats", divisor: int = 1) -> "RangeStats":
+        """Return a copy with the size, load and work of `other`, each divided by `divisor`."""
+        return self._replace(
+            size=other.size // divisor,
+            load=other.load // divisor,
+            work=other.work // divisor,
+            follower_work=other.follower_work // divisor,
+        )
 
 
 UNKNOWN_STATS = RangeStats(0, 0, 0, 0)

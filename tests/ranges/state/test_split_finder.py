@@ -2,11 +2,13 @@
 
 import random
 from bisect import bisect_left
+from itertools import pairwise
 
 import pytest
 
 from argosy.ranges.base.config import LOAD_SAMPLES_MAX, LOAD_SAMPLES_MIN, LOAD_SAMPLING_SECONDS
-from argosy.ranges.state.split_finder import LoadSplitKeyFinder
+from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
+from argosy.ranges.state.split_finder import LoadDivision, LoadSplitKeyFinder
 
 START, END = b"\x10", b"\x11"
 
@@ -15,11 +17,15 @@ def key(number: int) -> bytes:
     return b"\x10%06d" % number
 
 
-def find_split_key(requests: list[tuple[bytes, bytes]]) -> bytes | None:
+def divide(requests: list[tuple[bytes, bytes]], parts: int = 2) -> LoadDivision:
     finder = LoadSplitKeyFinder(0.0)
     for bounds in requests:
         finder.record(bounds)
-    return finder.split_key(START, END)
+    return finder.divide(START, END, parts)
+
+
+def find_split_key(requests: list[tuple[bytes, bytes]]) -> bytes | None:
+    return next(iter(divide(requests).keys), None)
 
 
 def point_requests(numbers: list[int]) -> list[tuple[bytes, bytes]]:
@@ -33,13 +39,13 @@ def left_fraction(requests: list[tuple[bytes, bytes]], split_key: bytes | None) 
 
 
 @pytest.mark.parametrize("seed", range(5))
-@pytest.mark.parametrize("shape", ["even", "skewed", "rising"])
+@pytest.mark.parametrize("shape", ["even", "skewed", "drifting"])
 def test_both_halves_get_about_half_of_the_requests(seed: int, shape: str) -> None:
     rng = random.Random(seed)
     shapes = {
         "even": lambda _: rng.randrange(10_000),
         "skewed": lambda _: int(10_000 * rng.random() ** 6),
-        "rising": lambda index: index // 8 + rng.randrange(50),
+        "drifting": lambda index: index // 8 + rng.randrange(10_000),
     }
     requests = point_requests([shapes[shape](index) for index in range(20_000)])
     assert 0.42 < left_fraction(requests, find_split_key(requests)) < 0.58
@@ -64,7 +70,7 @@ def test_start_key_of_the_range_is_never_the_split_key() -> None:
     for _ in range(1000):
         finder.record((key(5), key(5)))
         finder.record((key(5), key(5)))
-    assert finder.split_key(key(5), END) is None
+    assert finder.divide(key(5), END) == ((), HOT_KEY, key(5))
 
 
 def test_key_that_would_divide_most_requests_is_not_chosen() -> None:
@@ -74,8 +80,35 @@ def test_key_that_would_divide_most_requests_is_not_chosen() -> None:
     assert find_split_key([*half_scans, *full_scans[:500]]) == key(500)
 
 
+@pytest.mark.parametrize("parts", [3, 6, 16])
+def test_requests_are_divided_into_several_even_parts(parts: int) -> None:
+    rng = random.Random(parts)
+    requests = point_requests([int(100_000 * rng.random() ** 2) for _ in range(20_000)])
+    fractions = [0.0, *[left_fraction(requests, each) for each in divide(requests, parts).keys], 1.0]
+    assert [high - low for low, high in pairwise(fractions)] == pytest.approx([1 / parts] * parts, rel=0.25)
+
+
+@pytest.mark.parametrize("direction", [1, -1])
+@pytest.mark.parametrize("jitter", [1, 50])
+def test_sequential_keys_are_reported_and_not_divided(direction: int, jitter: int) -> None:
+    rng = random.Random(1)
+    division = divide(point_requests([50_000 + direction * index + rng.randrange(jitter) for index in range(20_000)]))
+    assert (division.keys, division.pattern) == ((), SEQUENTIAL_KEYS)
+    assert abs(int(division.hot_key[1:]) - (50_000 + direction * 20_000)) < 500
+
+
+def test_sequential_streams_are_separated_but_not_cut() -> None:
+    requests = point_requests([index % 2 * 500_000 + index for index in range(20_000)])
+    (split_key,) = divide(requests, 8).keys
+    assert left_fraction(requests, split_key) == pytest.approx(0.5, abs=0.05)
+
+
+def test_requests_that_span_the_range_are_not_a_hot_key() -> None:
+    assert divide([(key(0), key(999))] * 1000) == LoadDivision()
+
+
 def test_too_few_samples_give_no_split_key() -> None:
-    requests = point_requests(list(range(LOAD_SAMPLES_MIN)))
+    requests = point_requests(random.Random(1).sample(range(1000), LOAD_SAMPLES_MIN))
     assert find_split_key(requests) is not None
     assert find_split_key(requests[1:]) is None
 

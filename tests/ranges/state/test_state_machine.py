@@ -16,6 +16,7 @@ from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.messages import AllocateGroup, GetTimestamps
 from argosy.ranges.state import split_finder
+from argosy.ranges.state.split_finder import LoadDivision
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from tests.ranges.support.fakes import FakeView, no_resolver
@@ -29,6 +30,7 @@ class PointWrite(split_finder.KeyedRequest, Message, frozen=True, tag=250):
     key: bytes
     kind: ClassVar[str] = "command"
     needs_timestamp: ClassVar[bool] = False
+    row_count: ClassVar[int] = 1
 
     def within(self, start: bytes, end: bytes) -> bool:
         return start <= self.key < end
@@ -119,19 +121,18 @@ def test_load_sampling_counts_both_commands_and_queries() -> None:
 
     send_requests(100)
     assert machine.request_count == 100
-    assert machine.find_load_split_key(10.0) == (False, None), "requests before the sampling started do not count"
-    assert machine.find_load_split_key(20.0) == (True, None)
-    assert machine.find_load_split_key(20.0) == (False, None)
+    assert machine.find_load_split_key(10.0) is None, "requests before the sampling started do not count"
+    assert machine.find_load_split_key(20.0) == LoadDivision()
+    assert machine.find_load_split_key(20.0) is None
     send_requests(1000)
-    done, split_key = machine.find_load_split_key(30.0)
-    assert done
+    (split_key,) = machine.find_load_split_key(30.0).keys
     assert split_key in (key("m2"), key("m3")), (
         "a quarter of the load is below m0, and seven keys share the rest equally"
     )
     machine.find_load_split_key(30.0)
     machine.on_step_down()
     machine.on_become_leader(2)
-    assert machine.find_load_split_key(40.0) == (False, None), "sampling restarts in a new term"
+    assert machine.find_load_split_key(40.0) is None, "sampling restarts in a new term"
 
 
 def test_encoded_state_holds_everything_except_the_rows() -> None:

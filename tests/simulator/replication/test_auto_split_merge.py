@@ -45,6 +45,7 @@ def test_fixed_range_count_disables_eager_splits_and_merges() -> None:
     seed = next(seed for seed in range(SEEDS) if random_cluster_settings(seed, True)[1] < MERGE_IDLE_SECONDS)
     random_ranges, fixed_ranges = Simulation(seed).membership, Simulation(seed, ranges=1).membership
     assert random_ranges.cold_seconds < fixed_ranges.cold_seconds == MERGE_IDLE_SECONDS
+    assert random_ranges.cluster_settings.balance_load
     assert fixed_ranges.cluster_settings == ClusterSettings(
         dead_milliseconds=random_ranges.cluster_settings.dead_milliseconds
     )

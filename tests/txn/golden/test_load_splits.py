@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.state.split import FindLoadSplitKey, SplitKeyResponse
 from tests.golden import Verb, run_script, scripts
 from tests.txn.support.script_harness import ScriptHarness, format_key
@@ -42,6 +43,8 @@ class LoadSplitHarness(ScriptHarness):
         line = self.ranges[0].send(FindLoadSplitKey(), float(now))
         if type(self.last_reply) is SplitKeyResponse:
             line += " still sampling" if self.last_reply.key is None else f" {format_key(self.last_reply.key)}"
+        elif type(self.last_reply) is HotSpot:
+            line += f" {self.last_reply.pattern} {format_key(self.last_reply.key)}"
         yield line
 
 

@@ -1,0 +1,162 @@
+"""Simulated clusters under skewed load, with checks of what balancing by load does to them (rules B1 to B6).
+
+The checks count the requests that each node receives, and do not use the scheduler's own estimates.
+"""
+
+from collections import Counter
+from collections.abc import Callable
+from itertools import count
+from random import Random
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
+from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus
+from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.testing.checkers.history import Violation
+from argosy.testing.runner.simulation import Simulation
+from argosy.testing.sim.network import LAN
+from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
+
+CLIENTS = 8  # These send their requests at the same instants, so that they share steps and the run is cheap.
+PERIOD_SECONDS = 0.05
+SLOWNESS = 16.0  # With this factor, a node that leads all of the load is saturated.
+CONVERGE_SECONDS = 45.0
+STEADY_SECONDS = 25.0
+BUSIEST_SHARE_MAX = 0.45  # of all requests, on five nodes
+
+
+class LoadedCluster(Simulation):
+    """A cluster with the default settings, which records each change of a range's members or leader."""
+
+    def __init__(self, seed: int, nodes: int, slowness: float = SLOWNESS) -> None:
+        super().__init__(seed, nodes=nodes, clients=0, ranges=1)
+        self.slowness, self.membership.cluster_settings = slowness, NEW_CLUSTER_SETTINGS
+        self.world.network.link_model = LAN
+        self.rng = Random(seed)
+        self.admin_client.database.nearest = False
+        self.changes = 0
+        self._placements: dict[int, tuple[int, set[int]]] = {}
+        self.bootstrap()
+        self.world.run(10.0)
+        self._watch_placements()
+
+    def leaders(self) -> list[tuple[int, RangeStateMachine]]:
+        """Return the node and the state machine of each range's leader."""
+        return [
+            (node.node, replica.machine)
+            for node in self.cluster.nodes
+            for replica in node.store.replicas.by_group.values()
+            if replica.leader_term and isinstance(replica.machine, RangeStateMachine)
+        ]
+
+    def _watch_placements(self) -> None:
+        for node, machine in self.leaders():
+            placement = node, {member.node for member in machine.configuration.voters}
+            self.changes += self._placements.get(machine.group_id) != placement
+            self._placements[machine.group_id] = placement
+        self.world.call_later(0.5, self._watch_placements)
+
+    def split(self, key: bytes) -> None:
+        """Split the range that holds the user key."""
+        self._run_until_done("a split", 60.0, self.admin_operations.send_until_done(AdminSplit(USER_SPACE + key)))
+
+    def start_load(self, next_key: Callable[[], bytes], write: bool = False) -> None:
+        """Send gets or puts at a steady rate from now on."""
+        database = self.admin_client.database
+
+        def client() -> Coro[None]:
+            while True:
+                yield Sleep(PERIOD_SECONDS - database.context.clock() % PERIOD_SECONDS)
+                try:
+                    yield from database.put(next_key(), b"v") if write else database.get(next_key())
+                except (Unavailable, OutcomeUnknown) as error:
+                    raise Violation(f"a request failed although no fault was injected: {error}") from error
+
+        for _ in range(CLIENTS):
+            self.admin_client.spawn(client())
+
+    def random_key(self) -> bytes:
+        """Return one of many keys, all equally likely."""
+        return b"k%06d" % self.rng.randrange(1_000_000)
+
+    def require_steady(self, seconds: float, changes_max: int = 0) -> float:
+        """Run on, and require that next to nothing changes. Returns the busiest node's share of the requests."""
+        changes, before = self.changes, {(node, each.group_id): each.request_count for node, each in self.leaders()}
+        self.world.run(seconds)
+        if self.changes - changes > changes_max:
+            raise Violation(f"{self.changes - changes} ranges were split or moved under a steady load")
+        requests: Counter[int] = Counter()
+        for node, each in self.leaders():
+            requests[node] += each.request_count - before.get((node, each.group_id), 0)
+        return max(requests.values()) / requests.total()
+
+    def require_ranges(self, count_max: int) -> None:
+        """Require that there are at most so many ranges."""
+        if len(self._placements) > count_max:
+            raise Violation(f"there are {len(self._placements)} ranges, but at most {count_max} were expected")
+
+    def require_hot_spots(self, *patterns: str) -> None:
+        """Require that the cluster's status reports exactly these patterns."""
+        status = self._run_until_done(
+            "the status", 10.0, self.admin_client.client.router.call_pd(GetClusterStatus(), 5)
+        )
+        if tuple(each.pattern for each in status.hot_spots) != patterns:
+            raise Violation(f"expected the hot spots {patterns}, but the status has {status.hot_spots}")
+
+
+def skewed_load(seed: int) -> None:
+    """Check that load on one range spreads over the nodes, and then stays in place.
+
+    The idle ranges make the counts uneven in a way that disagrees with the load.
+    """
+    cluster = LoadedCluster(seed, 5)
+    for number in range(9):
+        cluster.split(b"a%d" % number)
+    cluster.world.run(15.0)
+    cluster.start_load(cluster.random_key)
+    cluster.world.run(CONVERGE_SECONDS)
+    share = cluster.require_steady(STEADY_SECONDS, changes_max=2)
+    if share > BUSIEST_SHARE_MAX:
+        raise Violation(f"one of five nodes still serves {share:.0%} of the requests")
+    cluster.require_ranges(20)
+    cluster.require_hot_spots()
+
+
+def hot_key(seed: int) -> None:
+    """Check that a range with one hot key is reported, and is neither split nor passed from node to node."""
+    cluster = LoadedCluster(seed, 4)
+    cluster.start_load(lambda: b"k500000" if cluster.rng.random() < 0.9 else cluster.random_key())
+    cluster.world.run(20.0)
+    cluster.require_steady(20.0)
+    cluster.require_ranges(1)
+    cluster.require_hot_spots(HOT_KEY)
+
+
+def sequential_keys(seed: int) -> None:
+    """Check that a range whose keys are visited in order is reported, and not split."""
+    cluster, numbers = LoadedCluster(seed, 3), count()
+    cluster.start_load(lambda: b"k%06d" % next(numbers), write=True)
+    cluster.world.run(20.0)
+    cluster.require_ranges(1)
+    cluster.require_hot_spots(SEQUENTIAL_KEYS)
+
+
+def light_load(seed: int) -> None:
+    """Check that nothing changes while the nodes have time to spare, however skewed the load is."""
+    cluster = LoadedCluster(seed, 4, slowness=1.0)
+    cluster.start_load(cluster.random_key)
+    cluster.require_steady(15.0)
+
+
+def single_node(seed: int) -> None:
+    """Check that a saturated node without peers does not split its range."""
+    cluster = LoadedCluster(seed, 1, slowness=1000.0)
+    cluster.start_load(cluster.random_key)
+    cluster.require_steady(15.0)
+
+
+SCENARIOS: dict[str, Callable[[int], None]] = {
+    each.__name__: each for each in (skewed_load, hot_key, sequential_keys, light_load, single_node)
+}

@@ -1,0 +1,10 @@
+"""Balancing by load in simulated clusters: the scenarios of tests/simulator/load_scenarios.py."""
+
+import pytest
+
+from tests.simulator.load_scenarios import SCENARIOS
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name: str) -> None:
+    SCENARIOS[name](1)

@@ -51,6 +51,7 @@ class LockWorkload(RecipeWorkload):
                 yield from self._meet(client, Arrival(database, NAME, PARTIES, lease))
             else:
                 yield from self._contend(client, database, lease)
+            self.count("committed")  # As in other workloads, this counts every step that ended without an error.
         except EXPECTED_ERRORS as error:
             self.count(type(error).__name__)
 
@@ -110,7 +111,7 @@ class LockWorkload(RecipeWorkload):
         try:
             yield from transaction.commit()
             outcome = Outcome.OK
-            self.count("committed")
+            self.count("guarded writes")
         except OutcomeUnknown:
             outcome = Outcome.UNKNOWN
         except LockLost:

@@ -81,6 +81,7 @@ def test_estimate_sees_uncommitted_rows_and_causes_no_conflict(tables):
     grow(tables, "large")
     assert scanned(tables, STAR) == ["large", "small"]
     tables.new_session()("INSERT INTO small VALUES (9, 9, 9)")
+    tables.new_session()("SELECT count(*) FROM large")  # This makes the commit validate its reads.
     tables("COMMIT")
 
 

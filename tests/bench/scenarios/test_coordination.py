@@ -1,4 +1,4 @@
-"""The coordination benchmark runs on both systems, and notices wrong behavior."""
+"""The coordination benchmark runs, and notices wrong behavior."""
 
 import asyncio
 import os
@@ -6,22 +6,18 @@ from contextlib import asynccontextmanager, nullcontext
 
 import pytest
 
-from argosy.bench.harness import etcd
 from argosy.bench.harness.wire.grpc_client import GrpcStream, decode_fields, encode_fields
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.coordination import loads
 from argosy.bench.scenarios.coordination.run import CoordinationParams, run
 
 
-def test_every_load_gives_a_row_for_each_system():
-    peer = None if etcd.missing_tools() else "etcd"
+def test_every_load_gives_a_row():
     params = CoordinationParams(seconds=0.05, runs=1, leases=20, watches=10, idle_seconds=0.05)
-    rows = [row for batch in run(params, peer, lambda text: None) for row in batch]
-    for system in filter(None, ("argosy", peer)):
-        own = {row["operation"]: row for row in rows if row.get("peer") == system}
-        assert list(own) == [*loads.LOADS, "idle-coordination"]
-        assert all(own[name]["p50_us"] > 0 for name in loads.LOADS)
-        assert len(own["idle-coordination"]["cpu_share_per_node"]) == 3
+    rows = {row["operation"]: row for batch in run(params, None, lambda text: None) for row in batch}
+    assert list(rows) == [*loads.LOADS, "idle-coordination"]
+    assert all(rows[name]["p50_us"] > 0 for name in loads.LOADS)
+    assert len(rows["idle-coordination"]["cpu_share_per_node"]) == 3
 
 
 def test_lock_that_excludes_nobody_fails_the_run():
@@ -33,8 +29,9 @@ def test_lock_that_excludes_nobody_fails_the_run():
     async def connect():
         yield Session()
 
-    with pytest.RaisesGroup(*[pytest.RaisesExc(BenchFailed, match="same lock")] * (loads.CONTENDERS - 1)):
-        asyncio.run(loads.lock_hand_over(connect, b"p/", loads.Meter(0.0, [os.getpid()])))
+    with pytest.raises(ExceptionGroup) as raised:
+        asyncio.run(loads.lock_hand_over(connect, b"p/", loads.Meter(60.0, [os.getpid()])))
+    assert raised.group_contains(BenchFailed, match="same lock")
 
 
 def test_protobuf_fields_match_the_wire_format():

@@ -133,10 +133,6 @@ class Argosy(Dialect):
 
 
 _dialect = Argosy()
-_TYPE_OR_FUNCTION_TOKENS = {*parser.Parser.TYPE_TOKENS, *parser.Parser.FUNC_TOKENS} - {
-    TokenType.VAR,
-    TokenType.IDENTIFIER,
-}
 _QUOTED_TOKENS = (TokenType.STRING, TokenType.IDENTIFIER)
 _END = Token(TokenType.SEMICOLON, "")
 _TERMINATED_PREFIX = re.compile(r"""(?:'[^']*'|"[^"]*"|--[^\r\n]*|/\*.*?\*/|(?!/\*)[^'"])*""", re.DOTALL)
@@ -198,7 +194,7 @@ def tokenize(text: str) -> list[Token]:
     except TokenError:
         terminated = _TERMINATED_PREFIX.match(text)
         raise unterminated(terminated.end() if terminated else 0) from None
-    check_tokens((_syntax_text(token), token.token_type in _TYPE_OR_FUNCTION_TOKENS, token.start) for token in tokens)
+    check_tokens((_syntax_text(token), token.token_type in parser.Parser.TYPE_TOKENS, token.start) for token in tokens)
     for token in tokens:
         followed_by_letter = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
         if followed_by_letter or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):

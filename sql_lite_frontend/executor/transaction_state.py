@@ -121,7 +121,7 @@ class TransactionState:
         self.pending = NO_WORK
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
-        self.session_functions: object | None = None  # It is set while a statement that calls them runs.
+        self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
 

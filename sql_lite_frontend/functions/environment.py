@@ -6,6 +6,7 @@ which also keeps such calls out of constant folding. The simulator supplies its 
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 from uuid import UUID
 
 from argosy.sql.functions.signature import check_length
@@ -16,7 +17,7 @@ class Environment:
     """The environment of one execution of a statement. Times are seconds since the Unix epoch.
 
     `transaction_time` is the same for all statements of a transaction. `clock` returns the present time, and
-    `random_bytes` returns the given number of random bytes. `session` implements `nextval` and its like, if the
+    `random_bytes` returns the given number of random bytes. `session` calls `nextval` and its like by name, if the
     statement calls any of them.
     """
 
@@ -24,7 +25,7 @@ class Environment:
     statement_time: float
     clock: Callable[[], float]
     random_bytes: Callable[[int], bytes]
-    session: object | None = None
+    session: Callable[..., Any] | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -237,7 +237,7 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
         )
     with _parse_errors(text):
         (parsed,) = _dialect.parser().parse(tokens, text)
-    if overriding:
+    if overriding and parsed is not None:
         parsed.meta["overriding"] = overriding
     return _convert_statement(query_parser, parsed)
 

@@ -8,7 +8,7 @@ draws more each time, so it starts again only a few times.
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -60,7 +60,7 @@ class SessionCalls:
     def run(self, attempt: Callable[[], Coro[T]]) -> Coro[T]:
         """Run a statement, starting it again whenever a function has to wait. Raises 54000 if that never ends."""
         state = self._state
-        state.session_functions = self
+        state.session_functions = self._call
         try:
             return (yield from state.atomically(self._run_attempts(attempt)))
         finally:
@@ -120,6 +120,9 @@ class SessionCalls:
         for sequence, value, used in self._moves[self._moves_done :]:
             yield from self._state.session.counters.set(sequence_counter(sequence), value, used)
             self._moves_done += 1
+
+    def _call(self, name: str, *arguments: Any) -> Any:
+        return _FUNCTIONS[name](self, *arguments)
 
     # -- The functions -----------------------------------------------------------------------------------------------
 
@@ -194,3 +197,15 @@ class SessionCalls:
             return None
         find_setting(name.lower())
         return self._state.setting(name.lower())
+
+
+_FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "nextval": SessionCalls.nextval,
+    "setval": SessionCalls.setval,
+    "currval": SessionCalls.currval,
+    "lastval": SessionCalls.lastval,
+    "last_insert_rowid": SessionCalls.last_insert_rowid,
+    "pg_get_serial_sequence": SessionCalls.pg_get_serial_sequence,
+    "set_config": SessionCalls.set_config,
+    "current_setting": SessionCalls.current_setting,
+}

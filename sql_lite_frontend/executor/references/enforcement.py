@@ -81,7 +81,7 @@ class Enforcer:
 
     def finish(self) -> Coro[None]:
         """Run the immediate checks, and leave the deferred ones to the commit. Raises 23503."""
-        immediate = []
+        immediate: list[Check] = []
         for check in self._checks:
             (self._state.deferred_checks if is_deferred(check.link.key, self._state) else immediate).append(check)
         yield from _run_checks(immediate, self._state.transaction)
@@ -196,7 +196,7 @@ def _run_checks(checks: Iterable[Check], transaction: KvTransaction) -> Coro[Non
 
 def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool) -> Coro[None]:
     """Run all deferred checks, or only those that SET CONSTRAINTS has made immediate. Raises 23503."""
-    due, waiting, current = [], [], dict[Link, list[Link]]()
+    due, waiting, current = list[Check](), list[Check](), dict[Link, list[Link]]()
     for check in state.deferred_checks:
         if check.link not in current:
             current[check.link] = yield from _current_links(check.link, schema, state.transaction)

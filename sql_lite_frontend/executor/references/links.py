@@ -25,6 +25,7 @@ from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decode
 from argosy.txn.client.transaction import KvTransaction
 
 Value = tuple[Any, ...]
+KeyEncoder = Callable[[Value], bytes | None]
 RowSink = Callable[[Rows], None]
 NUMBER_CONVERTERS: dict[Type, Callable[[Any], Any]] = {Type.INTEGER: int, Type.NUMERIC: Decimal, Type.REAL: float}
 
@@ -61,12 +62,15 @@ def referenced_key(child: Table, key: ForeignKey, parent: Table, location: int =
     return positions, index
 
 
-def _key_encoder(table: Table, index: Index, positions: Sequence[int], other: Table, others: Sequence[int]) -> Any:
-    """Return a function from a value to its key prefix in `index`, or to None if no row of `table` can have it."""
+def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed: bool) -> KeyEncoder:
+    """Return a function from a value to its key prefix in `index`, or to None if no row of `table` can have it.
+
+    `is_mixed` means that the two sides have different number types.
+    """
     prefix = table.index_prefix(index)
     order = tuple_getter([positions.index(each) for each in index.entry_columns[: len(positions)]])
     types = [table.columns[each].type for each in positions]
-    if types == [other.columns[each].type for each in others]:
+    if not is_mixed:
         return lambda value: prefix + encode_tuple(order(value))
 
     def encode(value: Value) -> bytes | None:
@@ -90,15 +94,17 @@ class Link:
         self.value_of = tuple_getter(self.positions)
         self.parent_positions: tuple[int, ...] = ()
         self.problem: SqlError | None = None
-        self._parent_key: Callable[[Value], bytes | None] | None = None
-        self._is_primary = True
+        self._parent_key: KeyEncoder | None = None
+        self._is_primary, self._is_mixed = True, False
         if parent is not None:
             try:
                 self.parent_positions, index = referenced_key(child, key, parent)
             except SqlError as error:
                 self.problem = error
             else:
-                self._parent_key = _key_encoder(parent, index, self.parent_positions, child, self.positions)
+                pairs = zip(self.positions, self.parent_positions, strict=True)
+                self._is_mixed = any(child.columns[own].type is not parent.columns[other].type for own, other in pairs)
+                self._parent_key = _key_encoder(parent, index, self.parent_positions, self._is_mixed)
                 self._is_primary = index.is_primary
 
     def values_to_check(self, values: Iterable[Value]) -> list[Value]:
@@ -178,8 +184,7 @@ class Link:
         if index is None or len(wanted) > KEYS_MAX:
             yield from scan_table(self.child, transaction, select)
             return
-        parent = (self.parent, self.parent_positions) if self.parent_positions else (self.child, self.positions)
-        encode = _key_encoder(self.child, index, self.positions, *parent)
+        encode = _key_encoder(self.child, index, self.positions, self._is_mixed)
         spans = sorted({prefix_span(prefix) for each in wanted if (prefix := encode(each)) is not None})
         while spans:
             batch, spans = spans[:LOOKUP_SPANS], spans[LOOKUP_SPANS:]

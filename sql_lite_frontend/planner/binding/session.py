@@ -46,7 +46,7 @@ def bind_session_function(
     def call(context: Environment, *values: Any) -> Any:
         if context.session is None:  # This is a default that an action or a schema change evaluates.
             raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
-        return getattr(context.session, name)(*values)
+        return context.session(name, *values)
 
     nullable = signature.nullable or any(each.nullable for each in arguments)
     volatile = name not in STABLE_FUNCTIONS

@@ -106,7 +106,11 @@ class WriteBuffer:
 
 def _too_many_writes_error() -> SqlError:
     message = f"transaction exceeds the limit of {TRANSACTION_KEYS_MAX} written rows and index entries"
-    return SqlError("54000", message, hint="split the work into smaller transactions")
+    hint = (
+        "split the work into smaller transactions, each with a condition such as WHERE id IN (SELECT id FROM t WHERE … "
+        "LIMIT 10000); TRUNCATE, and INSERT into a table that the transaction created or truncated, have no limit"
+    )
+    return SqlError("54000", message, hint=hint)
 
 
 class RowWriter:

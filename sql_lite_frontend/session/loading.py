@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
+from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.storage import empty_table
@@ -33,7 +34,11 @@ def schema_context(state: TransactionState, engine: EngineResources) -> SchemaCo
 
 
 def run_alone(
-    body: Body[T], run: Callable[[Body[T]], Coro[T]], engine: EngineResources, progress: ProgressCallback
+    statement: Any,
+    body: Body[T],
+    run: Callable[[Body[T]], Coro[T]],
+    engine: EngineResources,
+    progress: ProgressCallback,
 ) -> Coro[T]:
     """Run a statement that may create storage, outside BEGIN. `run` commits a body, and retries it after an abort."""
     fence, scanned, attempts = Fence(engine.database), set[str](), list[LoadingTransaction]()
@@ -44,7 +49,8 @@ def run_alone(
         loading = schema_context(state, engine).loading
         loading.fence, loading.scanned_tables = fence, scanned
         attempts.append(loading)
-        if scanned:
+        yield from fence.wait_for_others()
+        if scanned and not isinstance(statement, CreateIndex):  # The retry of CREATE INDEX lets writers go on.
             yield from fence.raise_on(scanned)
         result = yield from body(state)
         yield from loading.prepare_commit()

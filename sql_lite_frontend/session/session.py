@@ -97,7 +97,9 @@ class Session:
         writes = not isinstance(executed_statement, READ_ONLY_STATEMENTS)
         body = partial(self._execute_statement, parsed, params)
         if self.state is None and writes and may_create_storage(statement):
-            return translate_errors(run_alone(body, self._run_in_transaction, self._engine, self.progress), text)
+            return translate_errors(
+                run_alone(statement, body, self._run_in_transaction, self._engine, self.progress), text
+            )
         return translate_errors(self._run_in_transaction(body, writes), text)
 
     def execute_nowait(self, text: str, parameters: Parameters, send_nowait: Callable[[Send], Any]) -> Result | None:

@@ -22,6 +22,10 @@ entry, and deletes need no such check.
 The start of the next batch is stored in the catalog. Repeating the same CREATE INDEX therefore resumes an interrupted
 build, and two sessions that build the same index share the work. The index remains `building` until the backfill
 finishes or DROP INDEX removes it.
+
+Each batch of a large table spans several ranges, so it needs a two-phase commit. The first attempt on such a table
+therefore builds the index in unpublished storage, as a transaction does, which is much cheaper. If a concurrent write
+aborts that attempt, the retry builds the index online.
 """
 
 from dataclasses import dataclass, replace
@@ -85,18 +89,25 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     if existing is not None and statement.if_not_exists:
         return
     index = replace(index, name=(yield from choose_index_name(context, table, index, statement.location)))
-    if not autocommit:
+    is_retry = transaction.priority != transaction.start_ts or bool(context.loading.scanned_tables)
+    if not autocommit or (not is_retry and (yield from _is_large(context, table))):
         context.save(table, (yield from add_built_index(context, table, index)))
         return
     table = replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1)
     # A retry only publishes the index. `run_backfill` finds a batch size that avoids conflicts.
-    if transaction.priority != transaction.start_ts:
+    if is_retry:
         batch = BackfillBatch({}, 0, table.prefix)
     else:
         batch = yield from _read_batch(table, index, transaction, BACKFILL_BATCH_ROWS)
     _write_batch(batch, table, index, transaction, context.rng)
     if batch.resume_key is not None:
         context.state.schedule(backfill=Backfill(index.name, table.id, index.id))
+
+
+def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
+    sizes = context.state.table_sizes
+    yield from sizes.have_changed(((table, 0),), context.transaction)
+    return sizes.rows.get(table.prefix, 0) > context.loading.limits.online_index_rows
 
 
 def _can_resume(existing: Index, wanted: Index) -> bool:

@@ -1,18 +1,26 @@
 """A consistency check of one snapshot of the SQL key space.
 
-Every key must belong to the catalog, to a table, to an index, or to a dropped object that awaits removal. Every index
+Every key must belong to the catalog, to a table, to an index, to a load, or to a dropped object. Every index
 must hold exactly the entries of its table's rows, although an index that is being built may lack some.
 """
 
 from collections.abc import Iterable
 from itertools import islice
 
+from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table, all_tables
 from argosy.sql.storage.index_entries import IndexEncoder
-from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, DROPPED_PREFIX, prefix_end, row_counter_key, table_prefix
+from argosy.sql.storage.key_encoding import (
+    CATALOG_TABLE_ID,
+    DROPPED_PREFIX,
+    LEASES_PREFIX,
+    prefix_end,
+    row_counter_key,
+    table_prefix,
+)
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
@@ -27,6 +35,8 @@ def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
     stored = dict((yield from transaction.scan()))
     known = [*_with_prefix(stored, table_prefix(CATALOG_TABLE_ID))]
     known += [key for mark in _with_prefix(stored, DROPPED_PREFIX).values() for key in _with_prefix(stored, mark)]
+    for lease in _with_prefix(stored, LEASES_PREFIX).values():
+        known += _with_prefix(stored, decode_plain(lease)[1])
     for table in tables:
         rows = _with_prefix(stored, table.prefix)
         known += [*rows, row_counter_key(table.storage_id)]

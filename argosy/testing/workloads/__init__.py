@@ -15,6 +15,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sets        sets.py             inserts into spans that are being scanned; no element is lost
     sql         sql.py              transfers between SQL rows, while indexes are built and dropped
     sql-keys    sql_keys.py         foreign keys and generated keys; no orphan, and no value is generated twice
+    sql-schema  sql_schema.py       ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
     watches     watches.py          watches under all kinds of writes; every version arrives once and in order
@@ -54,6 +55,12 @@ def _create_sql_keys_workload(rng: Random, clock: Callable[[], float]) -> Worklo
     return SqlKeysWorkload(rng, clock)
 
 
+def _create_sql_schema_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql_schema import SqlSchemaWorkload
+
+    return SqlSchemaWorkload(rng, clock)
+
+
 WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     **{
         each.name: each
@@ -75,4 +82,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "locks": LockWorkload,
     "queues": QueueWorkload,
     "sql-keys": _create_sql_keys_workload,
+    "sql-schema": _create_sql_schema_workload,
 }

@@ -106,7 +106,7 @@ def _alter_column(reader: TokenReader, column: ast.Column) -> Any:
             column, definition, read_expression(reader, "USING").node if reader.accept("USING") else None
         )
     if reader.accept("SET", "DEFAULT"):
-        return changes.SetDefault(column, read_expression(reader, "DEFAULT"))
+        return changes.SetDefault(column, read_expression(reader, "DEFAULT", rule="bitwise"))
     if reader.accept("DROP", "DEFAULT"):
         return changes.SetDefault(column, None)
     if phrase := reader.accept_any("SET NOT NULL", "DROP NOT NULL"):

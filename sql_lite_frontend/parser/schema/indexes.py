@@ -1,5 +1,7 @@
 """Parsing of CREATE INDEX."""
 
+from itertools import accumulate
+
 from argosy.sql.parser import ast
 from argosy.sql.parser.ddl import StoredExpressionParser
 from argosy.sql.parser.schema.changes import CreateIndex, IndexKey, SourceExpression
@@ -37,11 +39,19 @@ def parse_create_index(reader: TokenReader, unique: bool) -> CreateIndex:
     return CreateIndex(name, table, keys, unique, if_not_exists, included, predicate, location)
 
 
-def read_expression(reader: TokenReader, context: str, end: int | None = None) -> SourceExpression:
+def read_expression(
+    reader: TokenReader, context: str, end: int | None = None, rule: str = "disjunction"
+) -> SourceExpression:
     """Read an expression without subqueries and parameters. `context` names its place in error messages."""
     location = reader.location
-    parsed, text = reader.parse("disjunction", end)
+    parsed, text = reader.parse(rule, end)
     return SourceExpression(StoredExpressionParser(context).parse(parsed), text, location)
+
+
+def _is_bracketed(reader: TokenReader, length: int) -> bool:
+    """Return whether the next `length` tokens are enclosed in one pair of parentheses."""
+    depths = list(accumulate((reader.peek(each) == "(") - (reader.peek(each) == ")") for each in range(length)))
+    return all(depths[:-1]) and not depths[-1]
 
 
 def _read_key(reader: TokenReader) -> IndexKey:
@@ -53,7 +63,10 @@ def _read_key(reader: TokenReader) -> IndexKey:
     if length == 1:
         value = reader.column()
     else:
-        value = read_expression(reader, "an index", reader.index + length)
+        bracketed = _is_bracketed(reader, length) and reader.accept("(")
+        value = read_expression(reader, "an index", reader.index + length - 2 * bracketed)
+        if bracketed:
+            reader.expect(")")
         value = value.node if isinstance(value.node, ast.Column) else value
     if reader.accept("COLLATE"):
         reader.accept("PG_CATALOG", ".")

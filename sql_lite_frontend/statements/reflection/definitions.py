@@ -12,7 +12,7 @@ from argosy.sql.statements.sql_text import format_literal, format_type, quote_id
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
 
 
-def object_statements(name: str, catalog: Catalog, multiline: bool = False) -> list[str]:
+def object_statements(name: str, catalog: Catalog, script: bool = False) -> list[str]:
     """Return the statements that create an object, with the sequences that it owns and its comments."""
     match found := catalog.find(name):
         case Table():
@@ -20,7 +20,7 @@ def object_statements(name: str, catalog: Catalog, multiline: bool = False) -> l
                 catalog.sequences[each.sequence] for each in found.columns if _needs_statement(found, each, catalog)
             ]
             created = [statement for each in sequences for statement in sequence_statements(each)]
-            return [*created, *table_statements(found, catalog, multiline), *ownership_statements(found, catalog)]
+            return [*created, *table_statements(found, catalog, script), *ownership_statements(found, catalog)]
         case View():
             return view_statements(found)
         case Sequence():
@@ -43,21 +43,23 @@ def script_names(names: Iterable[str], catalog: Catalog) -> list[str]:
 # -- Tables ----------------------------------------------------------------------------------------------------------
 
 
-def table_statements(table: Table, catalog: Catalog, multiline: bool = False) -> list[str]:
+def table_statements(table: Table, catalog: Catalog, script: bool = False) -> list[str]:
     """Return CREATE TABLE, followed by the statements for its other indexes and constraints, and its comments.
 
-    The leading unique indexes are written as constraints where that is possible. The order of all indexes, by which
-    the planner breaks ties, stays the same.
+    The leading UNIQUE constraints are part of CREATE TABLE. The order of all indexes, by which the planner breaks ties,
+    stays the same. A `script` has one column per line. Otherwise the text is that of SHOW CREATE TABLE, which writes a
+    unique index like a constraint, and every integer key as INTEGER.
     """
     other_names = {each.name for each in table.checks} | {each.name for each in table.foreign_keys}
     inline = list(takewhile(lambda each: _can_be_constraint(each) and each.name not in other_names, table.indexes))
+    inline = list(takewhile(lambda each: each.constraint or not script, inline))
     constraints: list[Check | ForeignKey] = [*table.checks, *table.foreign_keys]
-    parts = [_column_definition(table, each, catalog) for each in table.visible_columns]
+    parts = [_column_definition(table, each, catalog, script) for each in table.visible_columns]
     if not table.has_hidden_key:
         name = table.primary_key_name and f"CONSTRAINT {quote_identifier(table.primary_key_name)} "
         parts.append(f"{name}PRIMARY KEY ({_column_list(table, table.primary_key)})")
     parts += [_constraint(table, each) for each in (*inline, *(each for each in constraints if each.validated))]
-    body = "\n  " + ",\n  ".join(parts) + "\n" if multiline else ", ".join(parts)
+    body = "\n  " + ",\n  ".join(parts) + "\n" if script else ", ".join(parts)
     return [
         f"CREATE TABLE {quote_identifier(table.name)} ({body})",
         *(_index_statement(table, each) for each in table.indexes[len(inline) :]),
@@ -99,13 +101,13 @@ def foreign_key_text(table: Table, key: ForeignKey) -> str:
     return " ".join(parts + ["DEFERRABLE"] * key.deferrable + ["INITIALLY DEFERRED"] * key.initially_deferred)
 
 
-def _column_definition(table: Table, column: Column, catalog: Catalog) -> str:
+def _column_definition(table: Table, column: Column, catalog: Catalog, script: bool) -> str:
     name, kind = quote_identifier(column.name), format_type(column)
     if is_serial(table, column, catalog):
         return f"{name} {'SMALLSERIAL' if column.declared else 'SERIAL'}"
     is_key = column.type is Type.INTEGER and table.primary_key == (table.columns.index(column),)
     # A key that is spelled INTEGER is generated when a row has none.
-    parts = [name, "BIGINT" if is_key and column.manual_key and kind == "INTEGER" else kind]
+    parts = [name, "BIGINT" if script and is_key and column.manual_key and kind == "INTEGER" else kind]
     parts += ["NOT NULL"] * column.not_null + ["AUTOINCREMENT"] * column.autoincrement
     if column.identity:
         options = f"SEQUENCE NAME {quote_identifier(column.sequence)} {_options(catalog.sequences[column.sequence])}"
@@ -113,11 +115,7 @@ def _column_definition(table: Table, column: Column, catalog: Catalog) -> str:
     elif column.generated:
         parts.append(f"GENERATED ALWAYS AS {column.generated} STORED")
     elif default := default_text(column):
-        parts.append(
-            f"DEFAULT ({default})"
-            if column.default_text and " " in default and default[0] != "("
-            else f"DEFAULT {default}"
-        )
+        parts.append(f"DEFAULT {default}")
     return " ".join(parts)
 
 

@@ -136,12 +136,12 @@ def keep_meanings(context: SchemaContext, before: Meanings, table: str, names: M
     """Repair views after a column was added or renamed. `names` maps the table's old column names to the new ones."""
     renamed = next((new for old, new in names.items() if old != new), "")
     for view, meaning in before:
-        text, tried = view.text, set[int]()
+        text, tried = view.text, set[int | None]({None})
         outcome = yield from _meaning_or_error(context, text)
         # Each reference to the old name is reported as an unknown column, one at a time.
         while renamed and isinstance(outcome, SqlError) and outcome.state == "42703" and outcome.offset not in tried:
             tried.add(outcome.offset)
-            text = rename_at(text, [outcome.offset], renamed)
+            text = rename_at(text, [outcome.offset or 0], renamed)
             outcome = yield from _meaning_or_error(context, text)
         if outcome == meaning:
             _put(context, view, text)

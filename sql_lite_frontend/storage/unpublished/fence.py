@@ -9,6 +9,7 @@ change writes a plain version and so lifts the fence. A waiting writer lifts it 
 """
 
 from collections.abc import Collection
+from contextlib import suppress
 from functools import partial
 
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -16,7 +17,7 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.storage.key_encoding import FENCE_HEARTBEAT_KEY, VERSION_BYTES, VERSION_KEY, new_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 HEARTBEAT_SECONDS = 1.0
 SILENCE_SECONDS_MAX = 5.0
@@ -31,11 +32,30 @@ class Fence:
         self._beat_at = 0.0
         self.version: bytes | None = None
 
+    def wait_for_others(self) -> Coro[None]:
+        """Wait until no other change has a fence. Two changes would otherwise keep aborting each other."""
+        version = (yield from self._database.get(VERSION_KEY)) or b""
+        if len(version) > VERSION_BYTES and version != self.version:
+            yield from _wait(self._database, version)
+
     def raise_on(self, tables: Collection[str]) -> Coro[None]:
-        """Raise the fence. This also aborts the writes that are under way."""
-        router = self._database.router
-        self.version = new_version(router.rng) + encode_plain(tuple(sorted(tables)))
-        yield from self._database.run(partial(_write_version, self.version))
+        """Raise the fence, which aborts the writes that are under way. Raises Aborted if another change has one."""
+        router, own = self._database.router, self.version
+        self.version = version = new_version(router.rng) + encode_plain(tuple(sorted(tables)))
+
+        def write(transaction: KvTransaction) -> Coro[bool]:
+            current = (yield from transaction.get(VERSION_KEY)) or b""
+            is_free = len(current) <= VERSION_BYTES or current == own
+            if is_free:
+                yield from _write_version(version, transaction)
+            return is_free
+
+        try:
+            raised = yield from self._database.run(write)
+        except OutcomeUnknown as error:
+            raise Unavailable("the cluster did not respond; the schema is unchanged") from error
+        if not raised:
+            raise Aborted("a concurrent transaction was changing the schema")
         self._beat_at = router.now()
 
     def keep_alive(self) -> Coro[None]:
@@ -43,7 +63,8 @@ class Fence:
         router = self._database.router
         if self.version is not None and router.now() - self._beat_at >= HEARTBEAT_SECONDS:
             self._beat_at = router.now()
-            yield from self._database.run(partial(_write_heartbeat, new_version(router.rng)))
+            with suppress(OutcomeUnknown):
+                yield from self._database.run(partial(_write_heartbeat, new_version(router.rng)))
 
     def lift(self) -> Coro[None]:
         """Lift the fence if it still stands."""
@@ -68,8 +89,13 @@ def _lift(fenced_version: bytes, version: bytes, transaction: KvTransaction) -> 
 
 def wait_at_fence(database: KvDatabase, version: bytes, table: str) -> Coro[None]:
     """Return if `version` does not fence `table`. Otherwise wait for the fence to be lifted, and raise Aborted."""
-    if table not in decode_plain(version[VERSION_BYTES:]):
-        return
+    if table in decode_plain(version[VERSION_BYTES:]):
+        yield from _wait(database, version)
+        raise Aborted(f"a concurrent transaction was changing the schema of table {table}")
+
+
+def _wait(database: KvDatabase, version: bytes) -> Coro[None]:
+    """Wait until the catalog version changes or the operation's time is up. Lift a fence that has no heartbeat."""
     router, pause, last_beat = database.router, POLL_SECONDS_MIN, None
     started = heard_at = router.now()
     while router.now() - started < database.timeout:
@@ -79,8 +105,8 @@ def wait_at_fence(database: KvDatabase, version: bytes, table: str) -> Coro[None
         if beat != last_beat:
             last_beat, heard_at = beat, router.now()
         if router.now() - heard_at > min(SILENCE_SECONDS_MAX, database.timeout / 2):
-            yield from database.run(partial(_lift, version, new_version(router.rng)))
+            with suppress(OutcomeUnknown):  # This is not the outcome of the waiting statement.
+                yield from database.run(partial(_lift, version, new_version(router.rng)))
             break
         yield Sleep(pause)
         pause = min(2 * pause, POLL_SECONDS_MAX)
-    raise Aborted(f"a concurrent transaction was changing the schema of table {table}")

@@ -8,7 +8,7 @@ from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.sql.storage.key_encoding import index_prefix_of
+from argosy.sql.storage.key_encoding import index_prefix_of, lease_key
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
 from argosy.sql.storage.unpublished.fence import Fence
 from argosy.sql.storage.unpublished.leases import end_leases, take_leases
@@ -28,6 +28,7 @@ class LoadLimits(NamedTuple):
     # DELETE replaces the storage of a table that has more rows and index entries than this. Doing so is a schema
     # change, which aborts concurrent writers of all tables, so smaller tables are emptied row by row.
     delete_keys: int = 10_000
+    online_index_rows: int = 200_000  # CREATE INDEX on a larger table tries unpublished storage first.
 
 
 class _Mark(NamedTuple):
@@ -241,16 +242,25 @@ class LoadingTransaction:
             if self._diverged:
                 for prefix in filter(self.is_unpublished, self._leased):
                     yield from revert(self.database, prefix, self._buffer.spilled)
-            # Taking a revoked lease again cannot save the commit, but it gets the new rows reclaimed.
-            self._leased += [each for each in self._prefixes if each not in self._leased]
-            yield from self.database.run(partial(take_leases, self._prefixes, self.start_ts))
+            if new := [each for each in self._prefixes if each not in self._leased]:
+                self._leased += new
+                yield from self.database.run(partial(take_leases, new, self.start_ts))
             yield from write_in_batches(self.database, writes)
+            snapshot = yield from self._snapshot()
         except OutcomeUnknown as error:
             raise Aborted("the cluster did not respond while rows were stored; retry the transaction") from error
-        snapshot = self.database.begin()
-        yield from snapshot.ensure_start_ts()
         self._record_highest(sorted(writes))
         self._buffer, self._diverged, self._broken = LoadBuffer(snapshot), False, False
+
+    def _snapshot(self) -> Coro[KvTransaction]:
+        """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""
+        snapshot = self.database.begin()
+        yield from snapshot.ensure_start_ts()
+        if None in (yield from snapshot.get_many([lease_key(each) for each in self._prefixes])):
+            # Taking the leases again gets the rows of this spill reclaimed too.
+            yield from self.database.run(partial(take_leases, self._prefixes, self.start_ts))
+            raise Aborted("the transaction took too long, and the rows that it loaded were removed; retry it")
+        return snapshot
 
     def _record_highest(self, keys: list[bytes]) -> None:
         while keys:

@@ -173,10 +173,11 @@ def test_dropped_index_name_can_be_reused(run):
     assert run.verify_indexes("t") == {"i": 1}
 
 
-def test_index_key_size_and_index_count_are_limited(run):
+def test_index_count_is_limited_but_value_size_is_not(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a TEXT UNIQUE)")
-    error = expect_error(run, "INSERT INTO t VALUES (1, ?)", ("x" * 500,))
-    assert error.state == "54000"
+    run("INSERT INTO t VALUES (1, ?)", ("x" * 500,))
+    error = expect_error(run, "INSERT INTO t VALUES (2, ?)", ("x" * 500,))
+    assert error.state == "23505"
     assert "t_a_key" in error.message
     for number in range(limits.INDEXES_MAX - 1):
         run(f"CREATE INDEX i{number} ON t (a)")

@@ -68,11 +68,11 @@ def test_small_table_can_be_indexed_inside_a_transaction(table):
     assert table.verify_indexes("t") == {"i": 6}
 
 
-def test_large_table_cannot_be_indexed_inside_a_transaction(table):
+def test_transaction_can_build_an_index_but_not_resume_one(table):
     table("BEGIN")
-    assert error_state(table, "CREATE INDEX i ON t (a)") == "25001"
+    table("CREATE INDEX j ON t (a)")
     table("COMMIT")
-    assert table.verify_indexes("t") == {}
+    assert table.verify_indexes("t") == {"j": 50}
     interrupt_backfill(table, "CREATE INDEX i ON t (a)")
     table("BEGIN")
     assert error_state(table, "CREATE INDEX i ON t (a)") == "25001"
@@ -171,9 +171,9 @@ def test_duplicate_value_fails_backfill_and_drops_the_index(table, duplicate_row
     assert table.verify_indexes("t") == {"i": 50}
 
 
-def test_oversized_entry_fails_backfill_and_drops_the_index(table):
+def test_failing_expression_fails_backfill_and_drops_the_index(table):
     table("UPDATE t SET b = ? WHERE k = 30", ("x" * 500,))
-    assert error_state(table, "CREATE INDEX i ON t (b)") == "54000"
+    assert error_state(table, "CREATE INDEX i ON t ((1 / (500 - length(b))))") == "22012"
     assert table.verify_indexes("t") == {}
     table("INSERT INTO t VALUES (50, 1, ?)", ("y" * 500,))
     assert table("DELETE FROM t WHERE k IN (30, 50)") == 2

@@ -156,3 +156,21 @@ def test_writer_lifts_the_fence_of_a_dead_session(run, monkeypatch):
     run.wait(fence.Fence(run.engine.database).raise_on(["t"]))
     assert run("INSERT INTO t VALUES (1, 1)") == 1
     assert len(run.wait(run.engine.database.get(VERSION_KEY))) == VERSION_BYTES
+
+
+@pytest.mark.parametrize("disturbed", [False, True])
+def test_large_index_is_built_online_only_after_a_conflict(run, monkeypatch, disturbed):
+    load(run)
+    run("COMMIT")
+    monkeypatch.setattr(run.engine, "load_limits", run.engine.load_limits._replace(online_index_rows=100))
+    writer, attempts = run.new_session(), []
+
+    def write_during_the_scan(self):
+        attempts.append(self.version)
+        if disturbed:
+            yield from writer.session.execute("INSERT INTO t VALUES (-1, 1)")
+
+    monkeypatch.setattr(fence.Fence, "keep_alive", write_during_the_scan)
+    run("CREATE INDEX i ON t (a, k)")
+    assert attempts == [None]
+    assert run.verify_indexes("t")["i"] == ROWS + disturbed

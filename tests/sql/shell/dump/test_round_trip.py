@@ -61,7 +61,9 @@ def contents(shell):
     for table in shell.catalog.current_tables(None).values():
         indexes = tuple(replace(each, id=0) for each in table.indexes)
         rows = shell.rows(f"SELECT * FROM {quote_name(table.name)}")
-        result.append((replace(table, id=0, indexes=indexes, next_index_id=0), [repr(row) for row in rows]))
+        result.append(
+            (replace(table, id=0, storage_id=0, indexes=indexes, next_index_id=0), [repr(row) for row in rows])
+        )
     return result
 
 

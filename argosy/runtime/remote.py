@@ -1,7 +1,8 @@
 """A client's connection to a cluster, and the synchronous API over it.
 
-`ClusterConnection` joins the I/O-free `Client` (`txn/client/client.py`) to real sockets. One of the calling threads
-polls the sockets for all of them (`node/drivers/blocking.py`). A background thread starts only to keep leases alive.
+`ClusterConnection` joins the I/O-free `Client` (`txn/client/connection/client.py`) to real sockets. One of the
+calling threads polls the sockets for all of them (`node/drivers/blocking.py`). A background thread starts only to keep
+leases alive.
 """
 
 import os
@@ -29,7 +30,7 @@ from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.runtime.closing import open_database
 from argosy.runtime.seeds import SeedCheck
-from argosy.txn.client.client import SEED_NODE, Client
+from argosy.txn.client.connection.client import SEED_NODE, Client
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import Unavailable

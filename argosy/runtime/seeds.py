@@ -12,7 +12,7 @@ from typing import Any
 
 from argosy.node.protocol.events import Connected, Disconnected
 from argosy.node.transport.transport import Transport
-from argosy.txn.client.client import SEED_NODE
+from argosy.txn.client.connection.client import SEED_NODE
 
 # After the first answer, the other addresses get this long or twice the first answer's latency, whichever is longer.
 GRACE_SECONDS = 0.25

@@ -2,8 +2,8 @@
 
 A request beyond the bound is answered with `OVERLOADED` before it is decoded, which costs a small fraction of serving
 it. The node keeps no queue of such requests. The client queues them and sends fewer at once
-(txn/client/flow_control.py). Requests from other nodes are not limited here, because they derive from requests that
-some node has admitted.
+(txn/client/connection/flow_control.py). Requests from other nodes are not limited here, because they derive from
+requests that some node has admitted.
 """
 
 from collections.abc import Sequence

@@ -43,7 +43,7 @@ class Busy(Message, frozen=True, tag=Tag.BUSY):
     """The definite reply of a node whose inbox, memtable or disk is at a limit. The sender should retry shortly.
 
     `reason` explains a lasting condition, such as a full disk, to the user. `overloaded` asks a client to send fewer
-    requests at once (txn/client/flow_control.py).
+    requests at once (txn/client/connection/flow_control.py).
     """
 
     reason: str = ""

@@ -2,7 +2,8 @@
 
 Proxying keeps the guarantees that routing relies on. A request reaches its target at most once, the reply is the
 target's own, and a request that was certainly not forwarded is answered with `NotLeader`. A proxy forwards only to the
-target itself, so requests cannot loop. node/raftstore/outbox.py and txn/client/client.py decide when to use a proxy.
+target itself, so requests cannot loop. node/raftstore/outbox.py and txn/client/connection/client.py decide when to
+use a proxy.
 """
 
 from collections.abc import Callable, Iterable

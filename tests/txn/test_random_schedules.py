@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from argosy.txn.client.committer import TxnCommitter
+from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.gc.worker import GcWorker

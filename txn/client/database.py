@@ -14,13 +14,13 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.autocommit import AutocommitWriter, check_amount, check_version
-from argosy.txn.client.committer import TxnCommitter, TxnIdGenerator, read_error
+from argosy.txn.client.commit.autocommit import AutocommitWriter, check_amount, check_version
+from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, read_error
+from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
-from argosy.txn.client.outcome import find_outcome, resolve_unknown
-from argosy.txn.client.replica_selector import ReplicaSelector
-from argosy.txn.client.snapshot_time import SnapshotTimestamps
+from argosy.txn.client.reads.replica_selector import ReplicaSelector
+from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.client.txn_state import SendQuery, TxnState
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
@@ -249,7 +249,7 @@ class KvDatabase:
         return KvTransaction(state, self._committer, self.keyspace, self)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
-        """Begin a read-only transaction that reads from the nearest replica (`txn/client/replica_selector.py`).
+        """Begin a read-only transaction that reads from the nearest replica (`txn/client/reads/replica_selector.py`).
 
         The snapshot is at `read_ts`, rounded up to the end of its physical part. Without `read_ts`, it includes every
         write that was acknowledged more than `staleness` seconds ago. Raises BadInput, including for a future

@@ -15,7 +15,7 @@ from sortedcontainers import SortedDict
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
-from argosy.txn.client.committer import CommitSet, TxnCommitter, coalesce_spans
+from argosy.txn.client.commit.committer import CommitSet, TxnCommitter, coalesce_spans
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.savepoint import Savepoint

@@ -13,7 +13,7 @@ from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.batching import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
-from argosy.txn.client.committer import coalesce_spans, read_error
+from argosy.txn.client.commit.committer import coalesce_spans, read_error
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.savepoint import Savepoint

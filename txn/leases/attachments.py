@@ -8,7 +8,7 @@ from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import COORDINATION_SPACE
-from argosy.txn.client.autocommit import check_version
+from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.context import CommitHook
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction

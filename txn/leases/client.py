@@ -12,7 +12,7 @@ from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.routing.router import SendResult
-from argosy.txn.client.committer import TxnIdGenerator, read_error
+from argosy.txn.client.commit.committer import TxnIdGenerator, read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.cleanup import attached_keys, clean_up, prune
 from argosy.txn.leases.records import (

@@ -7,7 +7,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep, Spawn
 from argosy.ranges.routing.router import MOVED, Router, SendResult, unit_size
-from argosy.txn.client.committer import read_error
+from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, record_range_key
 from argosy.txn.leases.requests import KeepLeasesAlive, LeaseStatus

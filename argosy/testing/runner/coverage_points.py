@@ -307,7 +307,7 @@ TXN_PROBES = (
     ),
     CoverageProbe(
         "txn: one-phase commit (C2)",
-        "argosy.txn.client.committer:TxnCommitter._commit_one_phase",
+        "argosy.txn.client.commit.committer:TxnCommitter._commit_one_phase",
         lambda _, result: bool(result[1]),
     ),
     CoverageProbe(
@@ -336,7 +336,7 @@ TXN_PROBES = (
         "argosy.txn.requests.write:OnePhaseCommit.admit",
         _rejected_with_reply(OnePhaseRejected),
     ),
-    CoverageProbe("txn: two-phase commit (C3)", "argosy.txn.client.committer:TxnCommitter._commit_two_phase"),
+    CoverageProbe("txn: two-phase commit (C3)", "argosy.txn.client.commit.committer:TxnCommitter._commit_two_phase"),
     CoverageProbe(
         "txn: prewrite gets ReadConflict",
         "argosy.txn.evaluation.intents:apply_prewrite",
@@ -384,28 +384,28 @@ TXN_PROBES = (
     ),
     CoverageProbe(
         "txn: abort by a rollback record (F3)",
-        "argosy.txn.client.committer:TxnCommitter.rollback_key",
+        "argosy.txn.client.commit.committer:TxnCommitter.rollback_key",
         lambda _, result: result == 0,
     ),
     CoverageProbe(
         "txn: rollback comes after the commit (F3)",
-        "argosy.txn.client.committer:TxnCommitter.rollback_key",
+        "argosy.txn.client.commit.committer:TxnCommitter.rollback_key",
         _result_is_true,
         hours=RARE_PROBE_HOURS,
     ),
     CoverageProbe(
         "txn: range changes during a one-phase commit (M4)",
-        "argosy.txn.client.committer:TxnCommitter._query_after_range_change",
+        "argosy.txn.client.commit.committer:TxnCommitter._query_after_range_change",
     ),
     CoverageProbe(
         "txn: commit found after a range change (M4)",
-        "argosy.txn.client.committer:TxnCommitter._query_after_range_change",
+        "argosy.txn.client.commit.committer:TxnCommitter._query_after_range_change",
         _result_is_true,
         hours=RARE_PROBE_HOURS,
     ),
     CoverageProbe(
         "txn: client queries the transaction status",
-        "argosy.txn.client.committer:TxnCommitter._determine_outcome",
+        "argosy.txn.client.commit.committer:TxnCommitter._determine_outcome",
         lambda args, _: type(args[3]) not in (Committed, ReadConflict, TxnAborted),
     ),
     CoverageProbe(

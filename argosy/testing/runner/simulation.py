@@ -40,7 +40,7 @@ from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.testing.sim.network import random_link_model
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
 from argosy.testing.workloads import WORKLOADS, Workload
-from argosy.txn.client.client import Client
+from argosy.txn.client.connection.client import Client
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.safe_point import SafePointTracker

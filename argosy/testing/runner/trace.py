@@ -137,7 +137,7 @@ def _format_bytes(value: bytes) -> str:
     stripped = value[1:] if value.startswith(USER_SPACE) else value
     text = stripped.decode("ascii", "replace")
     if not text.isprintable() or not text.isascii():
-        # A transaction id is shown as its generator and its counter (`TxnIdGenerator` in txn/client/committer.py).
+        # A transaction id is shown as its generator and its counter (txn/client/commit/committer.py).
         is_txn_id = len(value) == TXN_ID_BYTES
         text = f"{value[:3].hex()}.{int.from_bytes(value[10:], 'big')}" if is_txn_id else value.hex()
     return text if len(text) <= TEXT_CHARS_MAX else f"{text[: TEXT_CHARS_MAX - 8]}…{text[-4:]} ({len(value)} bytes)"

@@ -9,8 +9,8 @@ from argosy.node.protocol.messages import GroupNotFound, NotLeader
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.messages import EpochNotMatch
-from argosy.txn.client import committer
 from argosy.txn.client import transaction as transaction_module
+from argosy.txn.client.commit import committer
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.errors import Aborted, BadInput, Unavailable

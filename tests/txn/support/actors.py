@@ -9,7 +9,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
 from argosy.node.transport.heartbeat import ALIVE
 from argosy.ranges.routing.router import Router
-from argosy.txn.client.client import Client
+from argosy.txn.client.connection.client import Client
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 

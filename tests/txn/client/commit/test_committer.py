@@ -5,8 +5,8 @@ import pytest
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.placement.protocol.messages import GetRoutes
-from argosy.txn.client import committer as committer_module
-from argosy.txn.client.committer import (
+from argosy.txn.client.commit import committer as committer_module
+from argosy.txn.client.commit.committer import (
     AVOID_COORDINATOR_SECONDS,
     ONE_PHASE_KEYS_MAX,
     CommitSet,

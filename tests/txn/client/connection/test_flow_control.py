@@ -11,8 +11,8 @@ from argosy.node.protocol.events import Disconnected, Effects, Frame, FrameKind,
 from argosy.node.protocol.messages import OVERLOADED, Done
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.heartbeat import ALIVE, HEARTBEAT_INTERVAL_SECONDS, RECEIVING, SUSPECT_AFTER
-from argosy.txn.client.client import FRAME_BYTES
-from argosy.txn.client.flow_control import (
+from argosy.txn.client.connection.client import FRAME_BYTES
+from argosy.txn.client.connection.flow_control import (
     GROW_SECONDS,
     LIFO_AFTER_SECONDS,
     QUEUE_TIMEOUT_SECONDS,
@@ -20,7 +20,7 @@ from argosy.txn.client.flow_control import (
     WINDOW_REQUESTS_MAX,
 )
 from argosy.txn.requests.put import Put
-from tests.txn.client.test_client import READ, ClientHarness, reply
+from tests.txn.client.connection.test_client import READ, ClientHarness, reply
 
 MIB = 1 << 20
 

@@ -16,7 +16,7 @@ from argosy.ranges.placement.protocol.messages import (
     TimestampsResponse,
 )
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.replica_selector import AVOID_SECONDS
+from argosy.txn.client.reads.replica_selector import AVOID_SECONDS
 from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse, ScanResponse
 from argosy.txn.requests.follower_read import POINT_KEYS_MAX, FollowerQuery, FollowerReadIndex

@@ -7,8 +7,8 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.committer import TxnCommitter, TxnIdGenerator, write_error
-from argosy.txn.client.outcome import resolve_unknown
+from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, write_error
+from argosy.txn.client.commit.outcome import resolve_unknown
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, parse_counter
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,

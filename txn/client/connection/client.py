@@ -35,7 +35,7 @@ from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, TimestampsResponse
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
-from argosy.txn.client.flow_control import SendWindows
+from argosy.txn.client.connection.flow_control import SendWindows
 
 REDIAL_SECONDS = 0.2
 RELAY_REDIAL_SECONDS = 0.02  # A dial to a relay stays on this machine, and fails at once.
@@ -65,8 +65,8 @@ class Client:
     5. Requests are proxied through another node while the connection to their target is lost or suspect
        (`node/transport/heartbeat.py`), or once a dial has taken DIAL_SLOW_SECONDS.
     6. A seed that answers may know only nodes that are gone. In that case each of the other seeds is dialed once too.
-    7. Requests pass through a send window (`txn/client/flow_control.py`), except timestamp and route requests, on which
-       other requests depend.
+    7. Requests pass through a send window (`txn/client/connection/flow_control.py`), except timestamp and route
+       requests, on which other requests depend.
     8. With `via_relay`, the only seed is the client's relay, which proxies the requests for all other nodes. Such a
        client never dials another address, and so needs no certificate.
     """

@@ -10,7 +10,7 @@ from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
-from argosy.txn.client.client import (
+from argosy.txn.client.connection.client import (
     DIAL_TIMEOUT_SECONDS,
     PD_REFRESH_SECONDS,
     REDIAL_SECONDS,

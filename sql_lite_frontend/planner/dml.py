@@ -188,12 +188,8 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
         if on_conflict.assignments is None:
             return table.unique_indexes
         message = "ON CONFLICT DO UPDATE requires a conflict target"
-        raise SqlError(
-            "42601",
-            message,
-            on_conflict.location,
-            f"name the key, as in ON CONFLICT ({table.column_names(table.primary_key)}) DO UPDATE",
-        )
+        key = "column, …" if table.has_hidden_key else table.column_names(table.primary_key)
+        raise SqlError("42601", message, on_conflict.location, f"name the key, as in ON CONFLICT ({key}) DO UPDATE")
     for each in on_conflict.target:
         if isinstance(each, ast.Column):
             column_position(table, each)

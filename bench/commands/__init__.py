@@ -14,6 +14,7 @@ FAMILIES = (
     "key_value",
     "scaling",
     "resilience",
+    "bulk",
     "embedded",
     "sql",
     "models",

@@ -1,0 +1,47 @@
+"""Commands that measure bulk work: loading rows, and replacing a dead node."""
+
+from typing import Any
+
+import click
+
+from argosy.bench.commands.options import Command, json_option
+from argosy.bench.commands.output import run_and_print
+from argosy.ranges.base.config import VALUE_BYTES_MAX
+
+
+def _bulk_options(command: Command) -> Command:
+    size_type = click.IntRange(0, VALUE_BYTES_MAX)
+    for option in (
+        json_option,
+        click.option("--baseline", metavar="PYTHON", help="Also measure the release installed for this interpreter."),
+        click.option("--runs", default=1, type=click.IntRange(1), help="Report the median of this many runs."),
+        click.option("--value-bytes", default=400, type=size_type, help="Make each value this long."),
+        click.option("--rows", default=1_000_000, type=click.IntRange(1), help="Load this many rows."),
+    ):
+        command = option(command)
+    return command
+
+
+def _run(operation: str, runs: int, baseline: str | None, as_json: bool, **shape: Any) -> None:
+    from argosy.bench.scenarios.bulk.run import BulkParams, run
+
+    run_and_print(as_json, lambda progress: run(operation, BulkParams(**shape), runs, baseline, progress))
+
+
+@click.command(short_help="Measure a bulk load into three nodes.")
+@click.option("--order", default="random", type=click.Choice(["random", "sorted"]), help="Pass keys in this order.")
+@_bulk_options
+def load(**options: Any) -> None:
+    """Measure the rows per second of one `db.batch` into three nodes, and the CPU time of all processes per row."""
+    _run("load", **options)
+
+
+@click.command(short_help="Measure how fast a dead node is replaced.")
+@_bulk_options
+def repair(**options: Any) -> None:
+    """Measure how fast an empty node receives the replicas of a dead one.
+
+    The time runs from when the new node has joined until it votes in every range. A client writes and reads a key
+    throughout, and the slowest such pair is reported.
+    """
+    _run("repair", **options)

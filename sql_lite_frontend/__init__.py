@@ -35,7 +35,7 @@ Sub-packages
     optimizer    plan rewrite rules
     executor     operators that read and write rows
     storage      the catalog and the encodings of keys, rows and index entries
-    statements   CREATE, DROP, EXPLAIN and SHOW
+    statements   CREATE, ALTER, DROP, EXPLAIN and SHOW
     session      sessions, transaction control and results
     shell        the interactive shell, `argosy sql`
 
@@ -45,8 +45,8 @@ SQL has its own key space, separate from that of the key-value API. A table is a
 is a span within it. Index 1 is the primary key, whose entries are the rows.
 
     key                                                         value
-    table id, 1, primary key columns                            all columns of the row
-    table id, index id, indexed columns, rest of primary key    the indexed columns and the primary key
+    storage id, 1, primary key columns                          all columns of the row
+    storage id, index id, indexed columns, rest of primary key  the indexed columns and the primary key
 
 A unique index omits the rest of the primary key from the key unless an indexed column is NULL. Keys sort in the order
 of their values, so a condition on leading columns is a span. The catalog is stored under table id 0.
@@ -61,4 +61,6 @@ version and the row at the same timestamp, and the row is used only if the versi
 CREATE INDEX on a large table first publishes the index as `building`, so that writes maintain it and reads ignore it.
 It then backfills the index in a series of small transactions and can resume after an interruption. DROP removes the
 table or index from the catalog at once and deletes its data afterwards in batches.
+
+ALTER TABLE, TRUNCATE and large loads fill storage that their commit publishes (docs/internals/schema-changes.md).
 """

@@ -74,9 +74,7 @@ FEATURE_NAMES = {
 
 # Maps an unsupported feature to a hint that names an alternative.
 UNSUPPORTED_HINTS = {
-    "TRUNCATE": "use DELETE FROM, or for a large table DROP TABLE followed by CREATE TABLE",
     "DESCRIBE": "use \\d TABLE in argosy sql",
-    "ALTER": "create a new table and copy the rows with INSERT INTO … SELECT …",
     "SERIAL in a type": "SERIAL can only define a new column; elsewhere use INTEGER",
     "MONEY in a type": "use NUMERIC(10, 2)",
     "IF": "use IIF(x, y, z) or CASE WHEN x THEN y ELSE z END",
@@ -104,7 +102,6 @@ UNSUPPORTED_HINTS = {
         for word in ("UPDATE", "DELETE")
     },
     "FROM_UNIXTIME()": "use TO_TIMESTAMP(x)",
-    "CREATE VIEW": "use WITH name AS (SELECT …) before the query",
     "QUERY": "use EXPLAIN SELECT …",
 }
 UNKNOWN_TABLE_HINT = "list the tables with SHOW TABLES; a name with upper-case letters needs double quotes"

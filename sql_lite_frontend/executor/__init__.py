@@ -3,6 +3,7 @@
 builder.py       prepares a statement and compiles its plan into an `Executable`
 operators.py     the `Operator` protocol; filter, projection, UNION ALL and limit
 scan.py          table scans, index scans, point reads and VALUES
+index_pages.py   the order of long index entries
 join.py          hash, lookup and adaptive joins
 aggregation.py   GROUP BY
 query/           sorts, DISTINCT, set operations, FULL JOIN, recursion and series
@@ -10,6 +11,7 @@ window/          window functions
 spill/           temporary files for rows that do not fit in memory
 subquery.py      correlated and uncorrelated subqueries
 materialize.py   cached scans inside correlated subqueries
+bulk_insert.py   an INSERT of any size into unpublished storage
 write.py         INSERT, UPDATE and DELETE
 write_buffer.py  buffering of a statement's changes, uniqueness checks and index maintenance
 upsert.py        ON CONFLICT

@@ -1,15 +1,16 @@
 """The SQL parser, which converts sqlglot's parse tree into Argosy's AST and rejects unsupported syntax.
 
-parser.py       the entry point, the sqlglot dialect, EXPLAIN and SHOW
+parser.py       the entry point, the sqlglot dialect, and EXPLAIN
 dml.py          INSERT, UPDATE and DELETE
 select.py       SELECT, VALUES, set operations and WITH
 expression.py   expressions
 calls.py        function calls, casts, types and collations
 conversion.py   positions, names and the rejection of unsupported arguments
 dialect/        extensions of sqlglot's tokenizer and grammar
-ddl.py          CREATE and DROP
+ddl.py          the expressions that the catalog stores
 tokens.py       a cursor over tokens, for the statements that sqlglot misreads or does not know
 utility/        the parsers of those statements
+schema/         ALTER, DROP, TRUNCATE, SHOW, indexes, views and comments
 ast.py          the AST classes
 parameters.py   matching of supplied values to `?` and `:name` parameters
 """

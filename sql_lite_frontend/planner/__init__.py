@@ -9,4 +9,5 @@ dml.py                 INSERT, UPDATE and DELETE
 insert_rows.py         the complete rows of an INSERT
 columns.py             the rules for writing to columns
 check_constraints.py   CHECK constraints
+stored/                the SQL text in the catalog: defaults, index expressions and views
 """

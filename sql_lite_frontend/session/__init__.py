@@ -4,7 +4,9 @@ session.py       `SqlEngine` and `Session`: the entry points for statements, and
 resources.py     the database, clocks and caches that the sessions of an engine share
 sources.py       the system's and the simulator's clock and randomness for SQL functions
 planned.py       queries, INSERT, UPDATE and DELETE, and their cached plans
-utility.py       dispatch of schema changes, EXPLAIN and SHOW
+utility.py       dispatch of the statements without a cached plan
+schema_changes.py  dispatch of schema changes, and CREATE TABLE ... AS
+loading.py       running the statements that write unpublished storage
 result.py        streaming results, and translation of key-value errors to SQL errors
 executemany.py   validation and batching of parameter rows
 """

@@ -1,10 +1,13 @@
 """Schema changes and utility statements, which have no plan of their own.
 
 definition/  CREATE TABLE, columns, foreign keys and sequences
-table.py     DROP TABLE and the purge of dropped data
-index.py     CREATE INDEX, DROP INDEX and the online index backfill
+alter/       ALTER TABLE, ALTER VIEW and ALTER INDEX
+schema/      views, comments, DROP, TRUNCATE, and what all schema changes share
+reflection/  descriptions of the schema, as SQL and as JSON
+table.py     the purge of dropped data
+index.py     CREATE INDEX and the online index backfill
 explain.py   EXPLAIN and EXPLAIN ANALYZE
-show.py      SHOW TABLES, SHOW CREATE TABLE, SHOW NODES and SHOW RANGES
+show.py      SHOW for the schema, the nodes and the ranges
 settings.py  SET, RESET and PRAGMA
-sql_text.py  the SQL text of values and table definitions
+sql_text.py  the SQL text of values and types
 """

@@ -120,9 +120,9 @@ def test_with_query_counts_at_each_use():
         ("CREATE TABLE t (a INTEGER PRIMARY KEY, CHECK (:a))", "a parameter in CHECK", (1, 47)),
         ("CREATE TABLE t (a INTEGER DEFAULT ?)", "a parameter in DEFAULT", (1, 35)),
         ("CREATE TABLE t (a INTEGER DEFAULT (SELECT 1))", "a subquery in DEFAULT", (1, 43)),
-        ("CREATE VIEW v AS SELECT 1", "CREATE VIEW", (1, 13)),
-        ("CREATE INDEX i ON t (a DESC)", "DESC in an index", (1, 22)),
-        ("CREATE INDEX i ON t (a, b NULLS LAST)", "NULLS LAST in an index", (1, 25)),
+        ("CREATE MATERIALIZED VIEW v AS SELECT 1", "CREATE MATERIALIZED VIEW", (1, 8)),
+        ("CREATE INDEX i ON t (a COLLATE nocase)", "COLLATE nocase in an index", (1, 38)),
+        ("CREATE INDEX i ON t (a) NULLS NOT DISTINCT", "NULLS NOT DISTINCT", (1, 25)),
         ("CREATE TABLE t (a INTEGER PRIMARY KEY DEFERRABLE)", "DEFERRABLE in a PRIMARY KEY", (1, 39)),
         ("CREATE TABLE t (a INTEGER, PRIMARY KEY (a) DEFERRABLE)", "DEFERRABLE in a PRIMARY KEY", (1, 44)),
         ("CREATE TABLE t (a TEXT COLLATE NOCASE)", "COLLATE nocase", (1, 32)),
@@ -130,12 +130,10 @@ def test_with_query_counts_at_each_use():
         ("CREATE TABLE t (a TEXT) INHERITS (u)", "INHERITS", (1, 25)),
         ("CREATE TEMP TABLE t (a TEXT)", "TEMP", (1, 8)),
         ("INSERT OR FAIL INTO t VALUES (1)", "INSERT OR FAIL", (1, 21)),
-        ("CREATE INDEX i ON t (lower(a))", "an expression in an index", (1, 22)),
-        ("CREATE INDEX i ON t (a) WHERE a > 1", "WHERE in CREATE INDEX", (1, 31)),
-        ("CREATE INDEX i ON t USING hash (a)", "USING in CREATE INDEX", (1, 33)),
-        ("DROP INDEX i CASCADE", "CASCADE in DROP INDEX", (1, 12)),
-        ("DROP VIEW v", "DROP VIEW", (1, 11)),
-        ("INSERT INTO t VALUES (1) ON CONFLICT (a) WHERE a > 1 DO NOTHING", "INDEX PREDICATE in ON CONFLICT", (1, 48)),
+        ("CREATE INDEX i ON t (a) WHERE a > ?", "a parameter in an index", (1, 31)),
+        ("CREATE INDEX i ON t USING gin (a)", "an index USING GIN", (1, 27)),
+        ("DROP TRIGGER v", "DROP TRIGGER", (1, 6)),
+        ("CREATE VIEW v AS SELECT ?", "a parameter in a view", (1, 25)),
         ("INSERT INTO t VALUES (1) ON DUPLICATE KEY UPDATE a = 1", "DUPLICATE in ON CONFLICT", (1, 50)),
         ("VACUUM", "VACUUM", (1, 1)),
         ("EXPLAIN " * 20_000 + "SELECT 1", "EXPLAIN EXPLAIN", (1, 9)),
@@ -160,7 +158,7 @@ def test_syntax_errors_have_a_position():
     assert parse_error("SELECT a FROM t WHERE a ~").state == "42601"
     assert parse_error("SELECT 1; SELECT 2").position == (1, 11)
     assert parse_error("SELECT 'abc").state == "42601"
-    assert parse_error("CREATE DEFAULT LIKE t (a INTEGER PRIMARY KEY)").state == "42601"
+    assert parse_error("CREATE DEFAULT LIKE t (a INTEGER PRIMARY KEY)").state == "0A000"
     assert parse_error("INSERT INTO t AS (a) VALUES (1)").state == "42601"
     assert parse_error("CREATE TABLE t (a INTEGER PRIMARY KEY, UNIQUE ())").state == "42601"
     assert parse_error("INSERT INTO t VALUES (1) ON CONFLICT WHERE a").position == (1, 44)
@@ -228,7 +226,7 @@ def test_update_rejects_a_repeated_clause(clause):
         ("CREATE INDEX i ON t (b, b)", "42701", (1, 25)),
         ("CREATE INDEX i ON nowhere (b)", "42P01", (1, 19)),
         ("CREATE INDEX taken ON t (b)", "42P07", (1, 14)),
-        ("CREATE INDEX ON t (b)", "42601", (1, 17)),
+        ("CREATE INDEX ON t", "42601", (1, 17)),
         ("DROP INDEX nope", "42704", (1, 12)),
     ],
 )

@@ -134,6 +134,19 @@ def hot_key(seed: int) -> None:
     cluster.require_hot_spots(HOT_KEY)
 
 
+def hot_key_among_warm_ranges(seed: int) -> None:
+    """Check that other ranges leave the node with a hot key, and that balancing by count does not return them."""
+    cluster = LoadedCluster(seed, 3)
+    for digit in range(6):
+        cluster.split(b"k%d" % digit)
+    cluster.world.run(10.0)
+    cluster.start_load(lambda: b"a" if cluster.rng.random() < 0.55 else b"k%d" % cluster.rng.randrange(6))
+    cluster.world.run(CONVERGE_SECONDS)
+    share = cluster.require_steady(STEADY_SECONDS, changes_max=2)
+    if share > 0.6:
+        raise Violation(f"the node with the hot key still serves {share:.0%} of the requests")
+
+
 def sequential_keys(seed: int) -> None:
     """Check that a range whose keys are visited in order is reported, and not split."""
     cluster, numbers = LoadedCluster(seed, 3), count()
@@ -158,5 +171,6 @@ def single_node(seed: int) -> None:
 
 
 SCENARIOS: dict[str, Callable[[int], None]] = {
-    each.__name__: each for each in (skewed_load, hot_key, sequential_keys, light_load, single_node)
+    each.__name__: each
+    for each in (skewed_load, hot_key, hot_key_among_warm_ranges, sequential_keys, light_load, single_node)
 }

@@ -2,7 +2,7 @@
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
-from argosy.ranges.placement.protocol.config import SCATTER_WIDTH, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.config import BUSY_PERCENT, SCATTER_WIDTH, SUSPECT_SECONDS
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.load.pressure import ProjectedPressure
 from argosy.ranges.placement.scheduler.operators import (
@@ -56,6 +56,9 @@ class ProjectedView:
         self._counts = self.index.counts.copy()
         self.replicas, self.leaders = self._counts.replicas, self._counts.leaders
         self.pressure = ProjectedPressure(cluster_view.load, self.targets)
+        self._senders: set[int] = set()  # the nodes that lead a group with a new replica, and so send a snapshot
+        for group_id in cluster_view.operator_costs:
+            self._note_sender(cluster_view.placement(group_id), cluster_view.target_placements[group_id])
 
     # -- queries -----------------------------------------------------------------------------------------------------
 
@@ -130,6 +133,15 @@ class ProjectedView:
                 return group_id
         return None
 
+    def may_copy(self, placement: Placement) -> bool:
+        """Return whether balancing may add a replica now. A busy leader sends one snapshot at a time (rule B7)."""
+        if not self.cluster_view.settings.balance_load:
+            return True
+        busy = self.cluster_view.load.busy
+        if not placement.leader:
+            return all(busy(node) < BUSY_PERCENT for node in placement.voters)
+        return placement.leader not in self._senders or busy(placement.leader) < BUSY_PERCENT
+
     def replaced_voter(self, placement: Placement, source: int, target: int) -> tuple[int, ...] | None:
         """Return the voters with `target` in place of `source`, or None if balancing must not make that change.
 
@@ -137,6 +149,8 @@ class ProjectedView:
         over two nodes, the failure of either node would stop some of them.
         """
         if target in placement.voters or len(placement.voters) == 1 < self.cluster_view.settings.replicas:
+            return None
+        if not self.may_copy(placement):
             return None
         voters = (*[node for node in placement.voters if node != source], target)
         return voters if self.colocation(voters) <= self.colocation(placement.voters) else None
@@ -219,10 +233,15 @@ class ProjectedView:
     def _reserve(self, group_id: int, placement: Placement, target: Placement) -> None:
         self.reserved.add(group_id)
         self.target_placements[group_id] = target
+        self._note_sender(placement, target)
         if group_id != PD_GROUP_ID:
             self._counts.add(placement, -1)
             self._counts.add(target, 1)
             self.pressure.move(group_id, target)
+
+    def _note_sender(self, placement: Placement | None, target: Placement) -> None:
+        if placement is not None and not set(target.voters) <= set(placement.voters):
+            self._senders.add(placement.leader)
 
 
 def _ordered_pair(one: int, other: int) -> tuple[int, int]:

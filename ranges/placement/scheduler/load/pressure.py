@@ -39,8 +39,9 @@ class ProjectedPressure:
     def allows_count_move(self, group_id: int, target: Placement) -> bool:
         """Return whether the range may move to `target` only to even out the counts (rule B5).
 
-        Each node that gains work must stay clear of overload, or below the pressure on a node that loses work. If the
-        move removes the leader, this must hold for each voter that may take over.
+        Each node that gains work must stay clear of overload, or below the pressure on a node that loses work. If it is
+        busy, it must also be no busier than that node. If the move removes the leader, this must hold for each voter
+        that may take over.
         """
         load = self._view.ranges.get(group_id)
         if load is None:
@@ -48,7 +49,10 @@ class ProjectedPressure:
         for leader in (target.leader,) if target.leader else load.placement.voters:
             if leader in target.voters:
                 changes = self.changes(load, target._replace(leader=leader))
-                limit = max([self._harmless, *[self.by_node[node] for node, change in changes.items() if change < 0]])
-                if any(change > 0 and self.by_node[node] + change > limit for node, change in changes.items()):
-                    return False
+                relieved = [node for node, change in changes.items() if change < 0]
+                limit = max([self._harmless, *[self.by_node[node] for node in relieved]])
+                busy_limit = max([BUSY_PERCENT, *map(self._view.busy, relieved)])
+                for node, change in changes.items():
+                    if change > 0 and (self.by_node[node] + change > limit or self._view.busy(node) > busy_limit):
+                        return False
         return True

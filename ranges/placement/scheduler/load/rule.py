@@ -86,8 +86,10 @@ def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[i
         shares = load.shares()
         if shares[source] * view.handicap(source) < pressure.mean * LOAD_SPLIT_MIN_FRACTION:
             break
-        if not view.may_sample(group_id) or any(_useful_moves(projection, source, load, targets)):
-            continue  # A range that is only held will move later.
+        if not projection.may_copy(load.placement) or any(_useful_moves(projection, source, load, targets)):
+            continue  # The range may be able to move later.
+        if not view.may_sample(group_id):
+            continue
         parts = min(LOAD_SPLIT_PARTS_MAX, max(2, ceil(sum(shares.values()) / pressure.mean - LOAD_MARGIN_FRACTION)))
         # A part that is still too large is halved later.
         part = RangeLoad(load.placement, load.work // (2 * parts), load.follower_work // (2 * parts))

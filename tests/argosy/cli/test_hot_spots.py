@@ -1,0 +1,66 @@
+"""Tests of how the commands and the event log report load and hot spots, and of the switch for balancing by load."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+
+from argosy.cli import main
+from argosy.cli.support.admin_client import AdminSession
+from argosy.cli.support.event_log import EventLog
+from argosy.cli.support.event_observer import EventObserver
+from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS, HotSpot
+from argosy.ranges.placement.protocol.messages import RangeReport
+from tests.ranges.support.catalog_harness import FULL_RANGE, CatalogHarness
+
+
+@pytest.fixture
+def harness(monkeypatch) -> CatalogHarness:
+    harness = CatalogHarness()
+    harness.become_leader()
+    harness.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 900, 1500, 600), busy_percent=83, minor_work=7)
+    harness.catalog.cluster_view.observe_load()
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: harness.call(message))
+    return harness
+
+
+def run(*arguments: str) -> str:
+    result = CliRunner().invoke(main, arguments)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+@pytest.mark.parametrize(("pattern", "text"), [(HOT_KEY, "hot key"), (SEQUENTIAL_KEYS, "sequential keys")])
+def test_status_and_ranges_report_a_hot_spot_with_its_key_escaped(harness, pattern, text):
+    assert json.loads(run("ranges", "--json"))[0]["hot_spot"] is None
+    harness.catalog.cluster_view.load.record_no_split_key(1, HotSpot(1, pattern, b"\x10a\x1b[2J"))
+    for command in ("status", "ranges"):
+        output = run(command)
+        assert f"\n{text} in range 1: " in output and "\x1b" not in output
+    (reported,) = json.loads(run("status", "--json"))["hot_spots"]
+    assert (reported["range"], reported["pattern"], reported["key_hex"]) == (1, pattern, "10611b5b324a")
+    assert json.loads(run("ranges", "--json"))[0]["hot_spot"] == reported
+
+
+def test_nodes_and_ranges_show_their_load(harness):
+    (node,), (first_range,) = (json.loads(run(command, "--json")) for command in ("nodes", "ranges"))
+    assert (node["busy_percent"], node["work"], first_range["load"], first_range["work"]) == (83, 1507, 900, 1500)
+    assert " 83% " in run("nodes")
+
+
+def test_rules_switches_balancing_and_other_options_keep_it(harness):
+    steps = [(), ("--no-balance-load",), ("--replicas", "5"), ("--balance-load",), ("--replicas", "3")]
+    states = [json.loads(run("rules", "--json", *options))["balance_load"] for options in steps]
+    assert states == [True, False, False, True, True]
+
+
+def test_hot_spot_is_logged_once(harness):
+    lines = []
+    events = EventLog(SimpleNamespace(info=lambda event, **fields: lines.append((event, fields))))
+    raft = SimpleNamespace(applied=0, log=SimpleNamespace(last_index=0))
+    EventObserver({0: SimpleNamespace(machine=harness.catalog, raft=raft)}, events)
+    for _ in range(3):
+        events.flush()
+        harness.catalog.cluster_view.load.record_no_split_key(1, HotSpot(1, HOT_KEY, b"\x10visits"))
+    assert lines == [("hot spot", {"range": 1, "pattern": "hot_key", "key": "visits"})]

@@ -19,6 +19,9 @@ from pathlib import Path
 
 TICK_SECONDS = 0.002
 SCAN_SECONDS = 0.25  # The interval between searches for new descendants.
+# The interval between checks for a new child of a main thread. A child runs freely until it is found, and the whole
+# tree then stays stopped until that time is repaid. After a snapshot export, the pause would outlast a node's leases.
+FORK_CHECK_SECONDS = 0.01
 # Unused time is saved up for at most this long, which is the default period of a cgroup's CPU quota.
 BURST_SECONDS = 0.1
 
@@ -84,6 +87,7 @@ class ProcessTree:
     def __init__(self, root: Process) -> None:
         self._root, self._members = root, {root.pid: root}
         self._stopped = False
+        self._main_children = b""
         self._credit = 0.0
         # Two lower bounds of the time of former members. The second includes children that no scan saw.
         self._departed_seconds = self._reaped_seconds = 0.0
@@ -105,6 +109,13 @@ class ProcessTree:
                             self._members[pid].send(signal.SIGSTOP)
         with suppress(OSError):
             self._reaped_seconds = sum(map(int, _stat_fields(self._root.pid)[13:15])) / os.sysconf("SC_CLK_TCK")
+
+    def scan_if_forked(self) -> None:
+        """Scan if the children of the root's main thread have changed. The check is much cheaper than a scan."""
+        with suppress(OSError), open(f"/proc/{self._root.pid}/task/{self._root.pid}/children", "rb", 0) as file:
+            previous, self._main_children = self._main_children, file.read()
+            if previous != self._main_children:
+                self.scan()
 
     def tick(self, share: float, elapsed: float) -> None:
         """Account for the last `elapsed` seconds, and stop or resume the processes."""
@@ -133,7 +144,7 @@ def main() -> None:
     trees: list[ProcessTree] = []
     selector = selectors.SelectSelector()  # The other selectors round a timeout up to whole milliseconds.
     selector.register(sys.stdin, selectors.EVENT_READ)
-    last_tick = last_scan = time.monotonic()
+    last_tick = last_scan = last_check = time.monotonic()
     while True:
         if selector.select(TICK_SECONDS):
             if not (line := sys.stdin.readline()):
@@ -151,6 +162,10 @@ def main() -> None:
             last_scan = now
             for tree in trees:
                 tree.scan()
+        elif now - last_check >= FORK_CHECK_SECONDS:
+            last_check = now
+            for tree in trees:
+                tree.scan_if_forked()
 
 
 if __name__ == "__main__":

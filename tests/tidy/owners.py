@@ -28,7 +28,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         *COMMAND_LINE,
     ),
     "cryptography": ("node/transport/tls.py", "node/transport/certificates.py"),
-    "sortedcontainers": ("node/*", "ranges/*", "txn/*", "argosy/testing/*"),
+    "sortedcontainers": ("node/*", "ranges/*", "txn/*", "sql_lite_frontend/storage/*", "argosy/testing/*"),
     "structlog": ("argosy/gateway/base/log.py",),
     "hypercorn": (GATEWAY,),
     "click": COMMAND_LINE,

@@ -29,7 +29,7 @@ def set_comment(context: SchemaContext, statement: Comment) -> Coro[None]:
         raise SqlError("54000", f"a comment can have at most {COMMENT_BYTES_MAX} bytes", target.location)
     if kind in ("view", "column") and (view := (yield from schema.view(transaction, target.name))):
         changed = {"comment": text} if member is None else {"columns": _on_column(view.columns, member, text)}
-        put_view(replace(view, **changed), transaction, context.rng)  # type: ignore[arg-type]
+        put_view(replace(view, **changed), transaction, context.rng)
     elif kind == "sequence" and (sequence := (yield from schema.sequence(transaction, target.name))):
         put_sequence(replace(sequence, comment=text), transaction, context.rng)
     elif kind in ("view", "sequence"):

@@ -293,7 +293,7 @@ class LoadingTransaction:
     def rollback(self) -> None:
         """End the transaction without sending a request."""
         self._inner.rollback()
-        self._ended_leases += self._leased
+        self._ended_leases.extend(self._leased)
         self._leased = []
 
 

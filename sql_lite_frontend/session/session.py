@@ -96,10 +96,8 @@ class Session:
         )
         writes = not isinstance(executed_statement, READ_ONLY_STATEMENTS)
         body = partial(self._execute_statement, parsed, params)
-        if self.state is None and writes and may_create_storage(statement):
-            return translate_errors(
-                run_alone(statement, body, self._run_in_transaction, self._engine, self.progress), text
-            )
+        if writes and may_create_storage(statement):
+            return translate_errors(self._run_with_storage(statement, body), text)
         return translate_errors(self._run_in_transaction(body, writes), text)
 
     def execute_nowait(self, text: str, parameters: Parameters, send_nowait: Callable[[Send], Any]) -> Result | None:
@@ -207,6 +205,12 @@ class Session:
         if pending is not NO_WORK:
             yield from self._after_commit(pending)
         return result
+
+    def _run_with_storage(self, statement: Any, body: Callable[[TransactionState], Coro[T]]) -> Coro[T]:
+        """Run a statement that may create storage. The DB-API begins its transaction only after `execute` returns."""
+        if self.state is not None:
+            return (yield from self._run_in_transaction(body))
+        return (yield from run_alone(statement, body, self._run_in_transaction, self._engine, self.progress))
 
     def _require_not_failed(self) -> None:
         if self.failed:

@@ -37,6 +37,10 @@ class StateView(Protocol):
         """Write one row. Only `StateMachine.apply` may call this."""
         ...
 
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+        """Write one row with the same suffix for each of the distinct prefixes, like as many calls of `put`."""
+        ...
+
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Delete one row if it exists. Only `StateMachine.apply` may call this."""
         ...

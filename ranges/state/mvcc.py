@@ -7,7 +7,7 @@ else therefore seek past them.
 In this module, `prefix`, `first` and `last` are encoded keys (see `ranges/base/keys.py`).
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from struct import Struct
 from typing import Final, NamedTuple
@@ -324,6 +324,19 @@ class MvccStorage:
         self.size += len(prefix) + len(row) + 9
         if self.observer is not None:
             self.observer.on_version(prefix, commit_ts, txn_id, value)
+
+    def put_versions(self, writes: Sequence[tuple[bytes, bytes | None]], commit_ts: int, txn_id: bytes) -> None:
+        """Write a version of each of the distinct range keys, as `put_version` would, but in one call of the store."""
+        live, tombstone = _LIVE + txn_id, _TOMBSTONE + txn_id
+        prefixes = [encode_key(key) for key, _ in writes]
+        rows = [tombstone if value is None else live + value for _, value in writes]
+        suffix = version_suffix(commit_ts)
+        self.view.put_many(prefixes, suffix, rows)
+        self.size += sum(map(len, prefixes)) + sum(map(len, rows)) + len(suffix) * len(rows)
+        observer = self.observer
+        if observer is not None:
+            for prefix, (_, value) in zip(prefixes, writes, strict=True):
+                observer.on_version(prefix, commit_ts, txn_id, value)
 
     def put_intent(self, intent: Intent, value: bytes | None) -> None:
         """Write an intent. A value of None stands for a deletion."""

@@ -215,6 +215,11 @@ class RealStateStore(CheckedStateStore):
         super().put(prefix, suffix, value)
         self._real.put(prefix, suffix, value)
 
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+        """Write one row with the same suffix for each prefix."""
+        super().put_many(prefixes, suffix, values)
+        self._real.put_many(prefixes, suffix, values)
+
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Remove one row."""
         super().delete(prefix, suffix)

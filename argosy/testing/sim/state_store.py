@@ -111,6 +111,11 @@ class MemoryStateStore:
             self._prefixes.add(prefix)
         self._unsealed_rows.append(row)
 
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+        """Write one row with the same suffix for each prefix."""
+        for prefix, value in zip(prefixes, values, strict=True):
+            MemoryStateStore.put(self, prefix, suffix, value)  # A subclass adds its own bulk write.
+
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Remove one row, as part of the batch that the next `commit_batch` ends."""
         self._mutation_count += 1

@@ -8,11 +8,13 @@ never recomputes one from the stored rows without comparing first, so later writ
 Segments are independent of ranges, and each node has its own. Splitting or merging a range changes no digest.
 """
 
-from collections.abc import Iterable, Iterator
-from itertools import islice
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate, islice
+from operator import itemgetter
 from pathlib import Path
-from struct import Struct
-from typing import Any, Final, NamedTuple
+from struct import Struct, unpack
+from typing import Any, Final, NamedTuple, cast
 from zlib import crc32
 
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
@@ -30,10 +32,12 @@ from argosy.node.storage.state.format import (
 SEGMENT_ROWS_MAX: Final = 256
 SEGMENT_BYTES_MAX: Final = 256 << 10
 CLEAR_BATCH_ROWS: Final = 1024
+RUN_ROWS_MIN: Final = 128  # From this many new rows on, a segment is rebuilt instead of being adjusted row by row.
 KEY_PREFIX: Final = b"s"  # LMDB has no empty key, and the first segment starts at the empty key.
 START_BYTES_MAX: Final = 511 - len(KEY_PREFIX)
 
 _DIGEST_STRUCT: Final = Struct(">QQQQ")
+_stored_checksum: Final = itemgetter(slice(-CHECKSUM_BYTES, None))
 
 
 class Digest(NamedTuple):
@@ -79,6 +83,12 @@ def compute_digest(rows: Iterable[tuple[bytes, bytes]], path: str | Path) -> Dig
     return Digest(count, size, checksums, keys)
 
 
+def digest_of_columns(keys: Sequence[bytes], rows: Sequence[bytes]) -> Digest:
+    """Return the digest of stored rows whose checksums are known to be right."""
+    checksums = unpack(f"<{len(rows)}I", b"".join(map(_stored_checksum, rows)))
+    return Digest(len(rows), sum(map(len, keys)) + sum(map(len, rows)), sum(checksums), sum(map(crc32, keys)))
+
+
 def check_digest(segment: DigestSegment, actual: Digest, path: str | Path) -> None:
     """Raise `CorruptionError` unless the rows found in a segment are the ones that were written."""
     if actual != segment.digest:
@@ -116,6 +126,17 @@ def split_into_segments(
         run.append(row)
         size += len(row[1])
     yield start, compute_digest(run, path)
+
+
+def _half_full_runs(keys: Sequence[bytes], rows: Sequence[bytes]) -> Iterator[slice]:
+    """Divide ascending rows by the limits of `split_into_segments`."""
+    offsets, first = [0, *accumulate(map(len, rows))], 0
+    while first < len(keys):
+        last = min(first + SEGMENT_ROWS_MAX // 2, bisect_left(offsets, offsets[first] + SEGMENT_BYTES_MAX // 2, first))
+        while last < len(keys) and len(keys[last]) > START_BYTES_MAX:
+            last += 1
+        yield slice(first, last)
+        first = last
 
 
 class DigestingRowWriter:
@@ -159,6 +180,44 @@ class DigestingRowWriter:
         if segment is not None:
             self._update(segment, Digest(count, size, checksums, keys))
         return replaced
+
+    def write_columns(self, keys: Sequence[bytes], rows: Sequence[bytes | None]) -> None:
+        """Do the same as `write`, but store a long run of rows within one segment in a single call of LMDB."""
+        first = 0
+        while first + RUN_ROWS_MIN <= len(keys):
+            segment = self._find_segment(keys[first])
+            last = max(bisect_left(keys, segment.end, first), first + RUN_ROWS_MIN)
+            run_keys, run_rows = keys[first:last], rows[first:last]
+            if run_keys[-1] < segment.end and None not in run_rows:
+                self._write_run(segment, run_keys, cast(Sequence[bytes], run_rows))
+            else:
+                self.write(zip(run_keys, run_rows, strict=True))
+            first = last
+        self.write(zip(keys[first:], rows[first:], strict=True))
+
+    def _write_run(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
+        """Store rows in one segment, and replace it by half-full ones. Its old rows are verified first."""
+        old_rows = dict(self._segment_rows(segment))
+        check_digest(segment, compute_digest(old_rows.items(), self._path), self._path)
+        self._rows.putmulti(zip(keys, rows, strict=True))
+        if old_rows:
+            old_rows.update(zip(keys, rows, strict=True))
+            keys = sorted(old_rows)
+            rows = list(map(old_rows.__getitem__, keys))
+        for run in _half_full_runs(keys, rows):
+            start = keys[run.start] if run.start else segment.start
+            self._digests.put(*encode_digest(start, digest_of_columns(keys[run], rows[run])))
+
+    def verified_rows(self, first: bytes, last: bytes) -> Iterator[list[tuple[bytes, bytes]]]:
+        """Yield the keys and stored values with `first <= key < last`, one verified segment at a time."""
+        while first < last:
+            segment = self._find_segment(first)
+            # The limit ends the iteration even if damaged pages form a cycle.
+            rows = list(islice(self._segment_rows(segment), segment.digest.rows + 1))
+            check_digest(segment, compute_digest(rows, self._path), self._path)
+            is_whole = first == segment.start and segment.end <= last
+            yield rows if is_whole else [row for row in rows if first <= row[0] < last]
+            first = segment.end
 
     def clear(self, first: bytes, last: bytes) -> None:
         """Delete every row with `first <= key < last`."""

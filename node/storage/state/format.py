@@ -1,7 +1,9 @@
 """The format of the state store on disk: three LMDB trees, and the bytes of a row with its checksum."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from operator import add
 from pathlib import Path
+from struct import Struct
 from typing import Any
 from zlib import crc32
 
@@ -20,12 +22,19 @@ CRC_RESIDUE = 0x2144DF1C  # The CRC-32 of any bytes followed by their own little
 LMDB_READ_ERRORS = (lmdb.Error, IndexError)  # The errors that reading a corrupt page can raise.
 
 _LENGTHS = [bytes((length,)) for length in range(256)]
+_CHECKSUM = Struct("<I")
 
 
 def encode_row(key: bytes, suffix_length: int, value: bytes) -> bytes:
     """Return the stored form of a value. The checksum also covers the key."""
     row = _LENGTHS[suffix_length] + value
     return row + crc32(row, crc32(key)).to_bytes(CHECKSUM_BYTES, "little")
+
+
+def encode_rows(keys: Sequence[bytes], suffix_lengths: bytes, values: Sequence[bytes]) -> Iterator[bytes]:
+    """Return the results of `encode_row` for columns of rows, without running any Python code per row."""
+    rows = list(map(add, map(_LENGTHS.__getitem__, suffix_lengths), values))
+    return map(add, rows, map(_CHECKSUM.pack, map(crc32, rows, map(crc32, keys))))
 
 
 def corruption_error(path: str | Path, problem: object) -> CorruptionError:

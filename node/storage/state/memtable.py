@@ -131,6 +131,22 @@ class MemtableStack:
             existing.insert(_bisect_descending(existing, suffix), suffix)
         return key
 
+    def write_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> list[bytes]:
+        """Set one row for each of the distinct prefixes, and return the full keys.
+
+        If the active memtable has none of the prefixes, each of its containers is extended in one operation.
+        """
+        active = self._active
+        if not active.suffixes.keys().isdisjoint(prefixes):
+            return [self.write(prefix, suffix, value) for prefix, value in zip(prefixes, values, strict=True)]
+        keys = [prefix + suffix for prefix in prefixes]
+        active.rows.update(zip(keys, values, strict=True))
+        active.suffixes.update(dict.fromkeys(prefixes, suffix))
+        active.unsorted += prefixes
+        if len(active.unsorted) >= UNSORTED_PREFIXES_MAX:
+            active.sort_prefixes()
+        return keys
+
     def rotate(self) -> None:
         """Make the active memtable immutable, and start a new one."""
         self._active = Memtable()

@@ -3,13 +3,17 @@
 A small span is exported inline. For a larger one, a child process runs this module and writes the chunks, followed by a
 footer, to a temporary file. The file has no name, so a crash leaves nothing to clean up. The encoding of a chunk is
 defined in node/storage/state/writer_process.py.
+
+The child reads through LMDB, which is several times faster than parsing pages in Python, and checks every row against
+its digest. LMDB trusts its pages, though, so a child that finds anything wrong or crashes is followed by one that reads
+with the strict parser (node/storage/disk/lmdb_btree.py). Only that one decides that the store is corrupt.
 """
 
 import os
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
-from itertools import islice
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
 from pathlib import Path
 from typing import IO, overload
 from zlib import crc32
@@ -19,8 +23,10 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.config import SNAPSHOT_CHUNK_BYTES
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
+from argosy.node.storage.state.digests import DigestingRowWriter
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
+    LMDB_READ_ERRORS,
     StateTrees,
     applied_index_key,
     corruption_error,
@@ -32,6 +38,7 @@ from argosy.node.storage.state.writer_process import encode_chunk
 EXPORT_ATTEMPTS_MAX = 3  # The child may be killed when memory is short.
 DISK_FULL_STATUS = 3  # The exit status of a child that hit a full disk.
 CORRUPT_STATUS = 4
+STRICT, FAST = "strict", "fast"  # How a child reads the rows.
 FOOTER_BYTES = 8  # The length and checksum of the footer, at the very end of the file.
 ROW_OVERHEAD_BYTES = 16
 INLINE_EXPORT_BYTES_MAX = 64 * 1024  # Exporting this much takes about 1 ms, and starting a child takes about 100 ms.
@@ -90,10 +97,9 @@ class SnapshotExport:
         self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115  # `ChunkFile` closes it.
         output = private_descriptor(os.dup(self._file.fileno()))
         self._exit_fd, exit_fd = private_pipe()
+        arguments = (*self._arguments, str(output), FAST if self._attempts == 1 else STRICT)
         try:
-            self._child = start_child(
-                "argosy.node.storage.state.snapshot_export", (*self._arguments, str(output)), (exit_fd, output)
-            )
+            self._child = start_child("argosy.node.storage.state.snapshot_export", arguments, (exit_fd, output))
         except OSError:
             self._file.close()
             os.close(self._exit_fd)
@@ -125,9 +131,9 @@ class SnapshotExport:
         status = self._child.returncode
         if status == DISK_FULL_STATUS or (status < 0 and self._attempts == EXPORT_ATTEMPTS_MAX):
             return EMPTY_EXPORT
-        if status == CORRUPT_STATUS:
+        if status == CORRUPT_STATUS and self._attempts > 1:
             raise corruption_error(self._path, "the rows of a snapshot failed verification")
-        if status > 0:
+        if status > 0 and status != CORRUPT_STATUS:
             raise DiskError(
                 f"the snapshot export of {self._path} ended with status {status}: see its message on standard error"
             )
@@ -157,22 +163,40 @@ def export_inline(
     verifier: StateVerifier, group_id: int, first: bytes, last: bytes
 ) -> tuple[int, bytes, Sequence[bytes]] | None:
     """Return (durable applied index, replica state, at most one chunk) for a small span, or None for a larger one."""
-    chunks = list(islice(_encode_chunks(verifier, first, last, INLINE_EXPORT_BYTES_MAX), 2))
+    chunks = list(islice(_encode_chunks(verifier.rows(first, last), INLINE_EXPORT_BYTES_MAX), 2))
     return (*_read_replica_state(verifier, group_id), chunks) if len(chunks) < 2 else None
 
 
 def write_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
     """Write the span's chunks and the footer, all from one commit. Every row is verified against its digest."""
-    sizes = []
     with (
         trees.environment.begin(),
         open(Path(trees.path) / "data.mdb", "rb") as data,
         StateVerifier(trees.path, data.fileno()) as verifier,
     ):
         index, replica_state = _read_replica_state(verifier, group_id)
-        for chunk in _encode_chunks(verifier, first, last, SNAPSHOT_CHUNK_BYTES):
-            file.write(chunk)
-            sizes.append(len(chunk))
+        _write_file(file, index, replica_state, verifier.rows(first, last))
+
+
+def write_fast_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
+    """Do the same as `write_export`, but read through LMDB. A damaged page can crash the process."""
+    try:
+        with trees.environment.begin() as transaction:
+            index = trees.metadata_value(transaction, applied_index_key(group_id))
+            replica_state = trees.metadata_value(transaction, replica_state_key(group_id))
+            if not (index and replica_state):
+                raise corruption_error(trees.path, f"the state of group {group_id} was not found")
+            segments = DigestingRowWriter(trees, transaction).verified_rows(first, last)
+            _write_file(file, int.from_bytes(index, "big"), replica_state, chain.from_iterable(segments))
+    except LMDB_READ_ERRORS as error:
+        raise corruption_error(trees.path, error) from error
+
+
+def _write_file(file: IO[bytes], index: int, replica_state: bytes, rows: Iterable[tuple[bytes, bytes]]) -> None:
+    sizes = []
+    for chunk in _encode_chunks(rows, SNAPSHOT_CHUNK_BYTES):
+        file.write(chunk)
+        sizes.append(len(chunk))
     footer = encode_plain((index, replica_state, sizes))
     file.write(footer + len(footer).to_bytes(4, "big") + crc32(footer).to_bytes(4, "big"))
     file.flush()
@@ -183,9 +207,9 @@ def _read_replica_state(verifier: StateVerifier, group_id: int) -> tuple[int, by
     return index, verifier.metadata_value(replica_state_key(group_id))
 
 
-def _encode_chunks(verifier: StateVerifier, first: bytes, last: bytes, chunk_bytes: int) -> Iterator[bytes]:
+def _encode_chunks(rows: Iterable[tuple[bytes, bytes]], chunk_bytes: int) -> Iterator[bytes]:
     lengths, keys, values, size = bytearray(), [], [], 0
-    for key, stored in verifier.rows(first, last):
+    for key, stored in rows:
         lengths.append(stored[0])
         keys.append(key)
         values.append(stored[1:-CHECKSUM_BYTES])
@@ -201,14 +225,15 @@ def main(arguments: Sequence[str]) -> int:
     """Write an export, and return the exit status.
 
     The arguments are the state store's path, the node's process id, the group id, the span's start and end in
-    hexadecimal, and the descriptor of the output file.
+    hexadecimal, the descriptor of the output file, and FAST or STRICT.
     """
-    path, parent, group_id, first, last, output = arguments
+    path, parent, group_id, first, last, output, mode = arguments
+    write = write_fast_export if mode == FAST else write_export
     exit_with_parent(int(parent))
     try:
         trees = StateTrees(path, readonly=True)
         with open(int(output), "wb") as file:
-            write_export(trees, int(group_id), bytes.fromhex(first), bytes.fromhex(last), file)
+            write(trees, int(group_id), bytes.fromhex(first), bytes.fromhex(last), file)
         trees.environment.close()
     except CorruptionError:
         os._exit(CORRUPT_STATUS)  # The node finds the details when it inspects the store.

@@ -105,6 +105,12 @@ class StateStore(StateReader):
         self._keys.append(self.write(prefix, suffix, value))
         self._values.append(value)
 
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+        """Write one row with the same suffix for each of the distinct prefixes, like as many calls of `put`."""
+        self._suffix_lengths += bytes((len(suffix),)) * len(prefixes)
+        self._keys += self.write_many(prefixes, suffix, values)
+        self._values += values
+
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Delete one row if it exists, from inside `StateMachine.apply`."""
         self._suffix_lengths.append(len(suffix))

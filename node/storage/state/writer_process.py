@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 from zlib import crc32
 
 import lmdb
@@ -36,6 +36,7 @@ from argosy.node.storage.state.format import (
     applied_index_key,
     corruption_error,
     encode_row,
+    encode_rows,
     replica_state_key,
 )
 from argosy.node.storage.state.verify import StateVerifier
@@ -133,6 +134,11 @@ def _encode_uint64(value: int) -> bytes:
     return value.to_bytes(8, "big")
 
 
+def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None]) -> None:
+    keys = sorted(rows)
+    writer.write_columns(keys, list(map(rows.__getitem__, keys)))
+
+
 class StateCommitter:
     """The executor of the writer's commands, which buffers rows and commits them to LMDB.
 
@@ -221,10 +227,13 @@ class StateCommitter:
         self, sequence: int, group_ids: Sequence[int], indexes: Sequence[int], replica_states: Sequence[bytes | None],
         lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes | None],
     ) -> list[tuple[Any, ...]]:  # fmt: skip
-        columns = zip(keys, lengths, values, strict=True)
-        self._rows.update(
-            (key, None if value is None else encode_row(key, length, value)) for key, length, value in columns
-        )
+        if None in values:
+            columns = zip(keys, lengths, values, strict=True)
+            self._rows.update(
+                (key, None if value is None else encode_row(key, length, value)) for key, length, value in columns
+            )
+        else:
+            self._rows.update(zip(keys, encode_rows(keys, lengths, cast(Sequence[bytes], values)), strict=True))
         self._indexes.update(zip(group_ids, indexes, strict=True))
         self._replica_states.update(
             (group_id, replica_state)
@@ -245,8 +254,7 @@ class StateCommitter:
         return self._finish_commit(sequence)
 
     def _put_rows(self, transaction: Any) -> None:
-        rows = self._rows
-        DigestingRowWriter(self._trees, transaction).write([(key, rows[key]) for key in sorted(rows)])
+        _write_sorted(DigestingRowWriter(self._trees, transaction), self._rows)
 
     def _put_metadata(
         self,
@@ -287,8 +295,7 @@ class StateCommitter:
             writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)
-                columns = zip(keys, lengths, values, strict=True)
-                writer.write(sorted((key, encode_row(key, length, value)) for key, length, value in columns))
+                _write_sorted(writer, dict(zip(keys, encode_rows(keys, lengths, values), strict=True)))
             replica_states = dict(tombstones)
             self._put_metadata(
                 transaction,

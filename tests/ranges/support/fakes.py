@@ -47,6 +47,10 @@ class FakeView:
             insort(self.suffixes.setdefault(prefix, []), suffix)
         self.values[prefix, suffix] = value
 
+    def put_many(self, prefixes: list[bytes], suffix: bytes, values: list[bytes]) -> None:
+        for prefix, value in zip(prefixes, values, strict=True):
+            self.put(prefix, suffix, value)
+
     def delete(self, prefix: bytes, suffix: bytes) -> None:
         if self.values.pop((prefix, suffix), None) is not None:
             suffixes = self.suffixes[prefix]

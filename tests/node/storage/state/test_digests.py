@@ -36,7 +36,8 @@ class Store:
 
     def write(self, changes: dict[bytes, bytes | None]) -> None:
         stored = {key: None if value is None else encode_row(key, 0, value) for key, value in changes.items()}
-        self.with_writer(lambda writer: writer.write(sorted(stored.items())))
+        keys = sorted(stored)
+        self.with_writer(lambda writer: writer.write_columns(keys, [stored[each] for each in keys]))
         self.rows = {key: value for key, value in (self.rows | stored).items() if value is not None}
 
     def clear(self, first: bytes, last: bytes) -> None:
@@ -105,3 +106,31 @@ def test_a_row_that_moved_into_a_span_is_not_cleared_with_it(store):
     corruption.flip_key(store.path, key(100))
     with pytest.raises(CorruptionError, match="k0101' has a wrong checksum"):
         store.clear(key(101), key(102))
+
+
+@pytest.mark.parametrize("value_bytes", [10, 3000])
+def test_long_runs_rebuild_their_segments(tmp_path, value_bytes):
+    store, value = Store(tmp_path), b"v" * value_bytes
+    longest = key(700).ljust(511, b"x")  # It is too long to start a segment.
+    for changes in (
+        {key(number): b"old" for number in range(0, 2000, 50)},
+        {key(number): value for number in range(573, 1500)} | {longest: value},
+        {key(number): None if number == 100 else value for number in range(2000)},
+    ):
+        store.write(changes)
+        rows, segments = store.verified()
+        assert rows == sorted(store.rows.items())
+        assert all(each.digest.rows <= digests.SEGMENT_ROWS_MAX for each in segments)
+        assert all(each.digest.size <= digests.SEGMENT_BYTES_MAX for each in segments)
+    exported = store.with_writer(lambda writer: list(writer.verified_rows(key(7), key(1234))))
+    assert [row for segment in exported for row in segment] == [row for row in rows if key(7) <= row[0] < key(1234)]
+
+
+def test_long_run_and_export_notice_a_lost_row(tmp_path):
+    store = Store(tmp_path)
+    store.write({key(1): b"a", key(2): b"b"})
+    store.with_writer(lambda writer: writer._rows.pop(key(2)))
+    with pytest.raises(CorruptionError, match="do not match their digest"):
+        store.write({key(number): b"v" for number in range(10, 500)})
+    with pytest.raises(CorruptionError, match="do not match their digest"):
+        store.with_writer(lambda writer: list(writer.verified_rows(b"", KEYS_END)))

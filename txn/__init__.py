@@ -7,10 +7,11 @@ writes a transaction record. Any reader or writer that meets an abandoned intent
 the placement driver, so no rule compares two clocks.
 
 `docs/internals/commit-protocol.md` defines the terms, states the numbered rules that comments cite (O, L, R, C, K, F,
-X, U and M), and argues their correctness.
+X, U, Q and M), and argues their correctness.
 
 - `client`: transactions, autocommit operations and the I/O-free cluster client.
 - `coordinator`: two-phase commit and intent resolution.
+- `contention`: the queues in which transactions wait for their turn on a contended key.
 - `requests`: the commands and queries that a range executes.
 - `evaluation`: the hot paths of those requests, in modules that mypyc can compile.
 - `protocol`: replies, errors, limits and validation shared by the other packages.

@@ -8,7 +8,6 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `coordination/`: leases and the other objects for coordination between processes.
 - `recipe_methods`: the methods of both databases that create locks, elections, queues and the like.
 - `decorator`: the `transactional` decorator.
-- `retry`: backoff and deadline for retrying aborted transactions.
 - `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.
 - `version`: the lookup of `argosy.__version__`.
 """

@@ -13,10 +13,10 @@ from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import AsyncRecipeMethods, Holder, guard_with
-from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
+from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
@@ -358,18 +358,22 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods):
         the transaction. `Unavailable` is not retried. If the commit's outcome is unknown, it is looked up as by
         `outcome`, so `OutcomeUnknown` is raised only if the cluster stays unreachable for a second timeout.
         """
-        retries = RetryLoop(self._core)
-        while True:
-            attempt = retries.begin()
-            try:
-                result = await function(AsyncTransaction(attempt, self._runner), *arguments, **named)
-                await self._runner.run(self._core.commit_resolving(attempt, find_conflict=True))
-                return result
-            except Aborted as error:
-                pause = retries.backoff_or_raise(attempt, error)
-            finally:
-                attempt.rollback()
-            await self._runner.run(pause)
+        retries = RetryLoop(self._core, function, self._core.timeout)
+        try:
+            while True:
+                attempt = retries.begin()
+                try:
+                    result = await function(AsyncTransaction(attempt, self._runner), *arguments, **named)
+                    await self._runner.run(retries.commit(attempt))
+                    return result
+                except Aborted as error:
+                    retry = retries.prepare_retry(attempt, error)
+                finally:
+                    attempt.rollback()
+                await self._runner.run(retry)
+        finally:
+            if retries.is_queued:
+                self._runner.spawn(retries.leave_queues())
 
     async def batch(
         self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None

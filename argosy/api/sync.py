@@ -6,7 +6,7 @@ from `txn/client/` and hands it to a `Runner`, which drives either an embedded n
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from inspect import iscoroutine, isgeneratorfunction
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
@@ -15,11 +15,12 @@ from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import Holder, RecipeMethods, guard_with
-from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.errors import NodeError
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
+from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
@@ -388,24 +389,29 @@ class Database(KeyValueBase, RecipeMethods):
             raise TypeError(
                 f"{function} is a generator function, so its body would never run; use return instead of yield"
             )
-        retries = RetryLoop(self._core)
-        while True:
-            attempt = retries.begin()
-            try:
-                result = function(Transaction(attempt, self._runner), *arguments, **named)
-                if iscoroutine(result):  # The body of the function has not run.
-                    result.close()
-                    raise TypeError(
-                        f"{function} is an async function; open the database with `async with` and use `await "
-                        "db.run(...)`"
-                    )
-                self._runner.run(self._core.commit_resolving(attempt, find_conflict=True))
-                return result
-            except Aborted as error:
-                pause = retries.backoff_or_raise(attempt, error)
-            finally:
-                attempt.rollback()
-            self._runner.run(pause)
+        retries = RetryLoop(self._core, function, self._core.timeout)
+        try:
+            while True:
+                attempt = retries.begin()
+                try:
+                    result = function(Transaction(attempt, self._runner), *arguments, **named)
+                    if iscoroutine(result):  # The body of the function has not run.
+                        result.close()
+                        raise TypeError(
+                            f"{function} is an async function; open the database with `async with` and use `await "
+                            "db.run(...)`"
+                        )
+                    self._runner.run(retries.commit(attempt))
+                    return result
+                except Aborted as error:
+                    retry = retries.prepare_retry(attempt, error)
+                finally:
+                    attempt.rollback()
+                self._runner.run(retry)
+        finally:
+            if retries.is_queued:
+                with suppress(NodeError):  # A closed database must not hide the function's own exception.
+                    self._runner.run(retries.leave_queues())
 
     def batch(
         self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None

@@ -25,7 +25,7 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
     routes, local_id = node.store.hooks.routes, node.identity.node
     assert isinstance(routes, RangeCache), "a node's route table must be a RangeCache"
     router = Router(routes, random.Random(os.urandom(16)).random, node.event_loop.clock.now)
-    router.cluster = node.identity.cluster
+    router.cluster, router.local_node = node.identity.cluster, local_id
     router.nearest_node = lambda nodes: local_id if local_id in nodes else 0
     return KvDatabase(router, timeout=timeout, nearest=nearest)
 

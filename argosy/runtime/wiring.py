@@ -25,6 +25,7 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
+from argosy.txn.contention.endpoint import TurnEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.safe_point import SafePointTracker
@@ -107,6 +108,7 @@ def build_store(
         return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, lease_keeper)
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services}
+    services.update(TurnEndpoint(lambda: store).services())
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
     hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)
     store = store_class(identity, log_store, state_store, hooks, rng, settings, now)

@@ -235,3 +235,11 @@ class Tag:
     POLL_WATCHES: Final = 232
     POLL_RESPONSE: Final = 233
     FIND_LEADER: Final = 234
+
+    # txn/contention/messages.py
+    AWAIT_TURN: Final = 270
+    TURN_RESPONSE: Final = 271
+    END_TURN: Final = 272
+    GET_CONTENDED_KEYS: Final = 273
+    CONTENDED_KEY: Final = 274
+    CONTENDED_KEYS_RESPONSE: Final = 275

@@ -34,6 +34,9 @@ CLIENT_TAGS: Final = frozenset(
         Tag.ONE_PHASE_COMMIT,
         Tag.COMMIT_REQUEST,
         Tag.COMMIT_CHUNK,
+        # Queues on contended keys
+        Tag.AWAIT_TURN,
+        Tag.END_TURN,
         # Watches
         Tag.POLL_WATCHES,
         Tag.FIND_LEADER,
@@ -52,6 +55,7 @@ CLIENT_TAGS: Final = frozenset(
         Tag.LIST_NODES,
         Tag.LIST_RANGES,
         Tag.GET_CLUSTER_STATUS,
+        Tag.GET_CONTENDED_KEYS,
         Tag.VERIFY_ROWS,
         Tag.COMPARE_REPLICAS,
         # Admin commands

@@ -86,6 +86,10 @@ class Dispatcher(DispatchQueues):
             del closed[next(iter(closed))]
         closed[conn_id] = now
 
+    def is_closed(self, conn_id: int) -> bool:
+        """Return whether a client connection has recently closed."""
+        return conn_id in self._closed_connections
+
     def flush_early(self) -> None:
         """Flush the memtable before it fills and writes have to be rejected, at most every FLUSH_RETRY_SECONDS."""
         if self._store.now >= self._next_flush_at:

@@ -82,6 +82,7 @@ class Router:
     - `latest_ts` is the largest timestamp seen in any reply, and never decreases. Autocommit writes use it as their
       `created_ts` (rule C2a).
     - `cluster` is the id of the cluster, which the router's owner sets as soon as it is known.
+    - `local_node` is the node that is embedded in the router's process, or 0.
     - `nearest_node` returns the nearest of the given nodes, or 0 if it is not among them. The router's owner may set
       it.
     - After one timeout, a node is forgotten as the leader of all groups. It is tried last until it answers or
@@ -94,6 +95,7 @@ class Router:
         "_unresponsive_until",
         "cluster",
         "latest_ts",
+        "local_node",
         "nearest_node",
         "now",
         "range_cache",
@@ -106,6 +108,7 @@ class Router:
         self.now = now
         self._backoff = Backoff(rng, now)
         self.cluster = b""
+        self.local_node = 0
         self.latest_ts = 0
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last

@@ -1,4 +1,18 @@
-"""The interface through which a higher layer follows the writes of a range on its leader."""
+"""The interfaces through which a higher layer follows or delays the writes of a range on its leader."""
+
+from argosy.node.protocol.state_machine import Wait
+
+
+class WriteGate:
+    """A listener for the commits of transactions on one key, which `RangeLeaderState.write_gates` may hold."""
+
+    def delay_write(self, priority: int, waited_seconds: float) -> Wait | None:
+        """Return how a transaction's write must wait before it is admitted, or None."""
+        raise NotImplementedError
+
+    def on_written(self, priority: int) -> None:
+        """Note that a transaction's version or intent was applied. This must not change any row."""
+        raise NotImplementedError
 
 
 class WriteObserver:

@@ -10,6 +10,7 @@ from typing import Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
 from argosy.ranges.base.timestamp import LOGICAL_MAX
+from argosy.ranges.state.observer import WriteGate
 
 
 class SpanTimestampCache:
@@ -95,6 +96,7 @@ class RangeLeaderState:
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
     - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
     - `ttl_leases` holds the deadlines of the TTL leases in the range (`txn/leases/table.py`), or None.
+    - `write_gates` holds the queues on contended keys (`txn/contention/key_queue.py`), or None if there are none.
     """
 
     __slots__ = (
@@ -106,6 +108,7 @@ class RangeLeaderState:
         "merge_entries_in_flight",
         "parked",
         "ttl_leases",
+        "write_gates",
         "writes_enabled",
     )
 
@@ -114,6 +117,7 @@ class RangeLeaderState:
         self.merge_entries_in_flight = 0
         self.writes_enabled = False
         self.ttl_leases: object = None
+        self.write_gates: dict[bytes, WriteGate] | None = None
         self.in_flight: dict[bytes, list[int]] = {}
         # Used as a set. An empty set takes four times as much memory, and every range has one.
         self.parked: dict[tuple[Any, ...], None] = {}

@@ -8,7 +8,7 @@ from collections import Counter
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
-from argosy.txn.client import transaction as transaction_module
+from argosy.txn.client.reads import count as count_module
 from argosy.txn.evaluation import read as read_evaluation
 
 SEEDS = range(6)
@@ -64,7 +64,7 @@ class CountWorkload(Workload):
 
 def test_counts_agree_with_scans_under_faults(monkeypatch):
     monkeypatch.setattr(read_evaluation, "SCAN_ROWS_MAX", 5)
-    monkeypatch.setattr(transaction_module, "COUNT_EXCLUDED_KEYS_MAX", 3)
+    monkeypatch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", 3)
     totals = Counter()
     for seed in SEEDS:
         totals.update(Simulation(seed, CountWorkload, 20.0).run().totals())

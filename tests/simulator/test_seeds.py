@@ -22,6 +22,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "queues": 1,
     "sql": 1,
     "sql-keys": 1,
+    "turns": 3,
     "sql-schema": 1,
 }
 SEEDS_PER_TEST = 5

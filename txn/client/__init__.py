@@ -1,6 +1,6 @@
 """The client side of transactions, written as I/O-free coroutines that run in clients and on nodes.
 
-- `database`: `KvDatabase`, with autocommit operations, snapshots, retries and bulk loading.
+- `database`: `KvDatabase`, with autocommit operations, snapshots and bulk loading.
 - `range_delete`: deletion of a span, in one transaction or in batches.
 - `transaction`: `KvTransaction`, the operations of one attempt on one keyspace.
 - `txn_state`: an attempt's timestamps, read set and write buffer, and the queries that read its snapshot.
@@ -8,6 +8,7 @@
 - `savepoint`: the undo log of the write buffer.
 - `keyspace`: key prefixes, and the size limits of keys and values.
 - `commit`: commits, single-key writes and unknown outcomes.
+- `retries`: the retry loop of aborted transactions, and its turns on contended keys.
 - `reads`: snapshot timestamps, follower reads, and scans that read ahead.
 - `connection`: the I/O-free connection to a cluster.
 """

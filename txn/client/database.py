@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast
 
 from mypy_extensions import mypyc_attr
 
-from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
+from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.autocommit import AutocommitWriter, check_amount, check_version
@@ -21,6 +21,8 @@ from argosy.txn.client.context import ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
+from argosy.txn.client.retries.hints import ContentionHints
+from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.client.txn_state import SendQuery, TxnState
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
@@ -29,23 +31,11 @@ from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
 
-BACKOFF_SECONDS_MIN = 0.005
-BACKOFF_SECONDS_MAX = 0.5
 BULK_BATCH_BYTES = 256 << 10  # keys and values per message of a bulk load
 BULK_BATCH_ROWS = 2_000  # rows per message of a bulk load
 BULK_CONCURRENCY = 8
 
 T = TypeVar("T")
-
-
-def backoff_seconds(failures: int, rng: Callable[[], float]) -> float:
-    """Return the delay before a retry: exponential in `failures`, capped, and with jitter."""
-    return min(BACKOFF_SECONDS_MAX, BACKOFF_SECONDS_MIN * 2.0 ** min(failures, 16)) * (0.5 + rng())
-
-
-def followed_unknown_outcome(error: Aborted) -> bool:
-    """Return whether an outage caused the abort. It used up the timeout, which a retry loop then restarts once."""
-    return isinstance(error.__cause__, OutcomeUnknown)
 
 
 @mypyc_attr(serializable=True)  # Lets `with_keyspace` copy a compiled instance.
@@ -67,13 +57,14 @@ class KvDatabase:
         self.keyspace = Keyspace(space)
         self.timeout = timeout
         self.context = ConnectionContext(router.now)
+        self.contention_hints = ContentionHints()
         self._txn_ids = TxnIdGenerator(router.rng)
         self._committer = TxnCommitter(router, self._txn_ids)
         self._writer = AutocommitWriter(router, self._txn_ids, self._committer)
         self._nearest = nearest
-        self._call_nearest: SendQuery = ReplicaSelector(router, stale_read=False).call
-        self._call_stale: SendQuery = ReplicaSelector(router, stale_read=True).call
-        self._call: SendQuery = self._call_nearest if nearest else router.call
+        self._fresh_selector = ReplicaSelector(router, stale_read=False)
+        self._stale_selector = ReplicaSelector(router, stale_read=True)
+        self._call: SendQuery = self._fresh_selector.call if nearest else router.call
         self._snapshot_times = SnapshotTimestamps(router)
 
     def group_ids_for_span(self, start: bytes, end: bytes) -> Coro[list[int]]:
@@ -244,8 +235,7 @@ class KvDatabase:
 
     def begin(self, priority: int = 0) -> KvTransaction:
         """Begin a transaction. A retry passes the `priority` of the previous attempt."""
-        send = self._call_nearest if self._nearest else None
-        state = TxnState(self.router, self.timeout, priority, 0, send)
+        state = TxnState(self.router, self.timeout, priority, 0, self._fresh_selector if self._nearest else None)
         return KvTransaction(state, self._committer, self.keyspace, self)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
@@ -261,8 +251,8 @@ class KvDatabase:
             raise BadInput("a snapshot takes either `at` or `staleness`, not both")
         else:
             snapshot_ts = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
-        send = self._call_nearest if read_ts is None and not staleness else self._call_stale
-        state = TxnState(self.router, self.timeout, 0, snapshot_ts, send)
+        selector = self._fresh_selector if read_ts is None and not staleness else self._stale_selector
+        state = TxnState(self.router, self.timeout, 0, snapshot_ts, selector)
         return KvTransaction(state, self._committer, self.keyspace, self)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
@@ -302,23 +292,21 @@ class KvDatabase:
 
         OutcomeUnknown is raised only if the outcome cannot be looked up either (rule U3).
         """
-        router, seconds = self.router, self.timeout if timeout is None else timeout
-        deadline, extended = router.now() + seconds, False
-        priority = failures = 0
-        while True:
-            transaction = self.begin(priority)
-            try:
-                result = yield from body(transaction)
-                yield from self.commit_resolving(transaction)
-                return result
-            except Aborted as error:
-                transaction.rollback()
-                if not extended and followed_unknown_outcome(error):
-                    deadline, extended = router.now() + seconds, True
-                elif router.now() >= deadline:
-                    raise
-            priority, failures = transaction.priority, failures + 1
-            yield Sleep(backoff_seconds(failures, router.rng))
+        seconds = self.timeout if timeout is None else timeout
+        retries = RetryLoop(self, None, seconds, self.router.now() + seconds)
+        try:
+            while True:
+                transaction = retries.begin()
+                try:
+                    result = yield from body(transaction)
+                    yield from retries.commit(transaction)
+                    return result
+                except Aborted as error:
+                    aborted = error
+                yield from retries.prepare_retry(transaction, aborted)
+        except Exception:
+            yield from retries.leave_queues()
+            raise
 
     def bulk_load(self, rows: Iterable[Row]) -> Coro[int]:
         """Write many rows in parallel batches and return their number. Rows in key order load fastest.

@@ -3,7 +3,6 @@
 Keys in this interface have no keyspace prefix. Every method that may wait is a coroutine.
 """
 
-from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -18,17 +17,15 @@ from argosy.ranges.routing.range_cache import key_before
 from argosy.txn.client.commit.committer import CommitSet, TxnCommitter, coalesce_spans
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value
+from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.txn_state import NO_WRITES, TxnState
 from argosy.txn.protocol.config import (
-    COUNT_EXCLUDED_KEYS_MAX,
     TRANSACTION_BYTES_MAX,
     TRANSACTION_KEYS_MAX,
     WRITE_SET_KEY_BYTES_MAX,
 )
 from argosy.txn.protocol.errors import Aborted, BadInput
-from argosy.txn.protocol.replies import ScanResponse
-from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import VersionedRead
 
@@ -68,6 +65,11 @@ class KvTransaction:
     def range_key(self, key: bytes) -> bytes:
         """Return the range key of a key in this view's keyspace. Raises BadInput."""
         return self._keyspace.range_key(key)
+
+    @property
+    def state(self) -> TxnState:
+        """The state that all views of this attempt share."""
+        return self._state
 
     @property
     def commit_hook(self) -> CommitHook | None:
@@ -284,7 +286,10 @@ class KvTransaction:
     def scan_page(
         self, start: bytes = b"", end: bytes | None = None, limit: SupportsIndex | None = None, reverse: object = False
     ) -> Coro[ScanPage]:
-        """Fetch one page of a scan with one request. A page may be empty even though more rows follow."""
+        """Return one page of a scan. A page may be empty even though more rows follow.
+
+        If calls keep continuing at `resume_key`, with no limit or one of several pages, later pages are fetched early.
+        """
         return self._scan_page(start, end, limit, reverse, None)
 
     def _scan_page(
@@ -299,43 +304,39 @@ class KvTransaction:
         """Fetch one page. `versions`, if given, receives the version of each key that is not in the write buffer."""
         state = self._state
         state.require_open()
-        if limit is not None:
-            try:
-                limit = int(index(limit))  # This also accepts NumPy integers.
-            except TypeError:
-                raise BadInput(f"the scan limit must be an integer, not {limit!r}") from None
-            if limit < 1:
-                raise BadInput(f"the scan limit must be at least 1, not {limit}")
+        wanted = None if limit is None else _check_limit(limit)
         first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
         if first >= last:
             return ScanPage([], None)
-        key, start, stop = (key_before(last) if reverse else first), first, last
-        max_rows, backwards = min(max(limit, 2 * state.masked_rows) if limit else 0, SCAN_ROWS_MAX), bool(reverse)
-        if versions is None:
-            reply = yield from state.query(key, lambda ts: ScanRequest(start, stop, ts, max_rows, 0, backwards))
-        else:
-            reply = yield from self._scan_versions(key, ScanRequest(start, stop, 0, max_rows, 0, backwards), versions)
+        scan_first, scan_last, backwards, versioned = first, last, bool(reverse), versions is not None
+        ahead = state.scans.pop((first, last, backwards, versioned), None) if state.scans else None
+        reply = None if ahead is None else (yield from ahead.take(last if backwards else first))
+        if reply is None:
+            max_rows = min(max(wanted, 2 * state.masked_rows) if wanted else 0, SCAN_ROWS_MAX)
+            make_query = partial(_scan_query, first, last, max_rows, backwards, versioned)
+            reply = yield from state.query(key_before(last) if backwards else first, make_query)
+        if versions is not None:
+            for (key, _), version in zip(reply.response.rows, reply.versions, strict=True):
+                if key not in state.writes:
+                    versions[key[1:]] = version
+            reply = reply.response
         resume_key = reply.resume_key
         if resume_key is not None:
-            first, last = (resume_key, last) if reverse else (first, resume_key)
-        rows = self._overlay_writes(reply.rows, first, last, backwards, limit or TRANSACTION_KEYS_MAX)
-        state.masked_rows = len(reply.rows) if len(rows) < min(limit or 0, len(reply.rows)) else 0
-        if limit is not None and len(rows) > limit:
-            del rows[limit:]
-            resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
-            first, last = (resume_key, last) if reverse else (first, resume_key)
+            first, last = (resume_key, last) if backwards else (first, resume_key)
+        rows = self._overlay_writes(reply.rows, first, last, backwards, wanted or TRANSACTION_KEYS_MAX)
+        state.masked_rows = len(reply.rows) if len(rows) < min(wanted or 0, len(reply.rows)) else 0
+        if wanted is not None and len(rows) > wanted:
+            del rows[wanted:]
+            resume_key = rows[-1][0] + (b"" if backwards else b"\x00")
+            first, last = (resume_key, last) if backwards else (first, resume_key)
         if tracked:
             state.record_span(first, last, len(reply.rows))
+        rows_left = None if wanted is None else wanted - len(rows)
+        if resume_key is not None and (rows_left is None or rows_left >= SCAN_ROWS_MAX):
+            rest = (scan_first, resume_key) if backwards else (resume_key, scan_last)
+            if rest[0] < rest[1]:
+                yield from state.continue_scan(ahead, (rest[0], rest[1], backwards, versioned), rows_left)
         return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
-
-    def _scan_versions(self, key: bytes, scan: ScanRequest, versions: dict[bytes, int]) -> Coro[ScanResponse]:
-        state = self._state
-        reply = yield from state.query(key, lambda read_ts: VersionedRead(scan.replace(read_ts=read_ts)))
-        page: ScanResponse = reply.response
-        for (row_key, _), version in zip(page.rows, reply.versions, strict=True):
-            if row_key not in state.writes:
-                versions[row_key[1:]] = version
-        return page
 
     def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
         """Fetch one page like `scan_page`, but leave it out of the read set. No result or write may depend on it."""
@@ -351,16 +352,7 @@ class KvTransaction:
         first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
         written: list[bytes] = list(self._sorted_writes().irange(first, last, (True, False))) if state.writes else []
         total = len([key for key in written if state.writes[key] is not None])
-        while first < last:
-            low = bisect_left(written, first)
-            high = low + COUNT_EXCLUDED_KEYS_MAX
-            stop = written[high] if high < len(written) else last
-            reply = yield from state.query(first, partial(CountRequest, first, stop, tuple(written[low:high])))
-            if reply.resume_key is not None:
-                stop = reply.resume_key
-            state.record_span(first, stop, reply.count + bisect_left(written, stop) - low)
-            first, total = stop, total + reply.count
-        return total
+        return total + (yield from SpanCount(state, self.database.router.range_cache, first, last, written).run())
 
     def _sorted_writes(self) -> Any:
         """Return the write buffer, which must not be empty, as a SortedDict."""
@@ -456,3 +448,19 @@ class KvTransaction:
     def record_commit(self, commit_ts: int) -> None:
         """Set `timestamp` after a commit whose outcome was unknown has turned out to be a success."""
         self._state.timestamp = commit_ts
+
+
+def _check_limit(limit: SupportsIndex) -> int:
+    """Return a scan's limit as an int. Raises BadInput."""
+    try:
+        rows = int(index(limit))  # This also accepts NumPy integers.
+    except TypeError:
+        raise BadInput(f"the scan limit must be an integer, not {limit!r}") from None
+    if rows < 1:
+        raise BadInput(f"the scan limit must be at least 1, not {rows}")
+    return rows
+
+
+def _scan_query(first: bytes, last: bytes, max_rows: int, reverse: bool, versioned: bool, read_ts: int) -> Any:
+    scan = ScanRequest(first, last, read_ts, max_rows, 0, reverse)
+    return VersionedRead(scan) if versioned else scan

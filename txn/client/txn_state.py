@@ -5,7 +5,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.ranges.base.config import READ_KEYS_MAX
@@ -16,14 +16,22 @@ from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, Sen
 from argosy.txn.client.commit.committer import coalesce_spans, read_error
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse, VersionedResponse
 from argosy.txn.requests.read import ReadRequest
 
+if TYPE_CHECKING:
+    from argosy.txn.client.reads.read_ahead import ReadAhead
+
 # The write buffer shared by all transactions that have not written yet. Most transactions only read.
 NO_WRITES: Mapping[bytes, bytes | None] = {}
 _QUERY_RESPONSES = (ReadResponse, ScanResponse, CountResponse, VersionedResponse)
+OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
+
+BeforeSnapshot = Callable[[bytes | None], Coro[ReadResponse | None]]
+ScanKey = tuple[bytes, bytes, bool, bool]  # the remaining span, and whether the scan is reverse and versioned
 
 
 class SendQuery(Protocol):
@@ -47,10 +55,18 @@ class TxnState:
     5. With a `read_ts`, the transaction is a read-only snapshot and keeps no read set.
     6. `_prefetched` holds values at `start_ts` that were fetched early. The transaction's own writes take precedence.
     7. With `fresh_commit`, the commit validates the read set at a new timestamp (rule C7).
+    8. `before_snapshot` runs once, before anything assigns `start_ts`. It is given the key if the first read is of one
+       key, and may return the reply to that read.
+    9. `scans` holds the latest scans that may continue, by the arguments of their next page.
     """
 
     def __init__(
-        self, router: Router, timeout: float, priority: int = 0, read_ts: int = 0, send_query: SendQuery | None = None
+        self,
+        router: Router,
+        timeout: float,
+        priority: int = 0,
+        read_ts: int = 0,
+        selector: ReplicaSelector | None = None,
     ) -> None:
         self.start_ts = self.timestamp = read_ts
         self.priority = priority or read_ts
@@ -68,8 +84,11 @@ class TxnState:
         self.scanned_rows = 0  # the number of rows found in `spans`
         # The rows fetched for the last page, if buffered deletes left that page short of its limit. Otherwise 0.
         self.masked_rows = 0
-        self._send_query = send_query or router.call
-        self._leader_reads = send_query is None
+        self.before_snapshot: BeforeSnapshot | None = None
+        self.scans: dict[ScanKey, ReadAhead] | None = None
+        self._selector = selector
+        self._send_query: SendQuery = router.call if selector is None else selector.call
+        self._leader_reads = selector is None
         self._router = router
         self._prefetched: dict[bytes, bytes | None] = {}
         self._coalesced_count = 0  # the length of `spans` after it was last coalesced
@@ -88,6 +107,10 @@ class TxnState:
             return value
         if range_key in self._prefetched:
             return self._prefetched.pop(range_key)
+        if self.before_snapshot is not None:
+            early = yield from self._run_before_snapshot(range_key if prefetch is None else None)
+            if early is not None and self._accept_read_ts(early.read_ts):
+                return self._record_values([range_key], early.values)
         router = self._router
         descriptor = router.range_cache.find(range_key) if self._leader_reads else None
         node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
@@ -112,6 +135,10 @@ class TxnState:
             router.record_failure(descriptor, node, reply)
         values = yield from self._read((range_key,), skip_fast_path=True)
         return values[0]
+
+    def _run_before_snapshot(self, key: bytes | None) -> Coro[ReadResponse | None]:
+        hook, self.before_snapshot = self.before_snapshot, None
+        return None if hook is None else (yield from hook(key))
 
     def _record_values(self, keys: list[bytes], values: tuple[bytes | None, ...]) -> bytes | None:
         """Add `keys` to the read set, keep the prefetched values, and return the first value."""
@@ -176,8 +203,24 @@ class TxnState:
             self.spans = list(coalesce_spans(self.spans))
             self._coalesced_count = len(self.spans)
 
+    def continue_scan(self, ahead: "ReadAhead | None", scan: ScanKey, rows_left: int | None) -> Coro[None]:
+        """Remember a scan that may continue, and let it read ahead. `ahead` is None after its first page."""
+        first, last, reverse, versioned = scan
+        if ahead is None:
+            from argosy.txn.client.reads import read_ahead  # A program without long scans never loads it.
+
+            bound = first if reverse else last
+            ahead = read_ahead.ReadAhead(self._router, self._selector, self.start_ts, bound, reverse, versioned)
+        scans = self.scans = self.scans or {}
+        scans[scan] = ahead
+        if len(scans) > OPEN_SCANS_MAX:
+            scans.pop(next(iter(scans))).close()
+        yield from ahead.advance(last if reverse else first, rows_left)
+
     def ensure_start_ts(self) -> Coro[None]:
         """Fetch `start_ts` from the oracle, unless a read has already assigned it."""
+        if self.before_snapshot is not None:
+            yield from self._run_before_snapshot(None)
         if not self.start_ts:
             ts = yield from self._router.get_timestamps(1, self.timeout)
             if ts is None:
@@ -223,6 +266,8 @@ class TxnState:
         `skip_fast_path` is set, a cached leader is tried first with a single Send. Returns None if
         `follow_range_change` is false and the keys may have been split across ranges.
         """
+        if self.before_snapshot is not None:
+            yield from self._run_before_snapshot(None)
         router = self._router
         descriptor = router.range_cache.find(key) if self._leader_reads and not skip_fast_path else None
         node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)

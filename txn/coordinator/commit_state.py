@@ -4,8 +4,10 @@ from bisect import bisect_left
 from dataclasses import dataclass, field
 from typing import Any
 
+from argosy.node.base.coroutine import Signal
 from argosy.ranges.routing.batching import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
+from argosy.txn.protocol.replies import Locked, ReadConflict, TxnAborted
 from argosy.txn.requests.write import Prewrite
 
 SMALL_TXN_KEYS = 64  # Up to this many keys can each have their own message in flight at once.
@@ -37,6 +39,8 @@ class CommitState:
     key_commit_ts: dict[bytes, int] = field(default_factory=dict)
     failure: Any = None
     ambiguous: bool = False
+    can_proceed: Signal = field(default_factory=Signal)  # set when all prewrites have ended, or one has lost a conflict
+    final_ts: int | None = None  # the outcome, once the intents are queued for resolution
 
     @property
     def is_small(self) -> bool:
@@ -55,6 +59,8 @@ class CommitState:
     def fail(self, reply: Any) -> None:
         """Record the reply that prevents the commit. The first failure is kept."""
         self.failure = self.failure or reply
+        if type(self.failure) in (Locked, ReadConflict, TxnAborted):
+            self.can_proceed.set()
 
 
 def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[CommitChunk, ...] = ()) -> CommitState:

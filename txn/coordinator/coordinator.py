@@ -14,16 +14,16 @@ After prewriting to all ranges in parallel, with commit_ts as the maximum over t
     ReadConflict or TxnAborted                                   aborted; clean up in the background
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, cast
 
-from argosy.node.base.coroutine import Coro, Gather, Sleep, Spawn
+from argosy.node.base.coroutine import Coro, Gather, Send, Sleep, Spawn, Wait
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.routing.batching import batch_timeout, run_in_batches, send_to_leaders
+from argosy.ranges.routing.batching import batch_timeout, run_in_batches
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MIN
 from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router, unit_size
@@ -112,19 +112,11 @@ class TxnCoordinator:
 
     def commit(self, txn: CommitState) -> Coro[Any]:
         """Run a two-phase commit and return the reply for the client."""
-        routes = self._router.range_cache.route_keys(txn.keys) if txn.is_small else ()
-        if routes:
-            messages = [txn.prewrite(txn.writes[key_slice], txn.start_ts) for _, _, key_slice in routes]
-            replies = yield send_to_leaders(
-                routes, messages, min(RPC_TIMEOUT_SECONDS, txn.deadline - self._router.now())
-            )
-            retries = self._handle_first_replies(txn, routes, replies)
-            if retries:
-                yield from Gather(retries)
+        if txn.is_small:
+            yield Spawn(self._prewrite_small(txn))
+            yield from Wait(txn.can_proceed)
         else:
-            yield from run_in_batches(
-                self._router, txn.writes, write_key, write_size, partial(self._prewrite_batch, txn)
-            )
+            yield from self._prewrite_in_batches(txn, txn.writes)
         if txn.failure is not None:
             kind = type(txn.failure)
             if kind is DiskFull and not txn.ambiguous and not txn.key_commit_ts:
@@ -147,21 +139,39 @@ class TxnCoordinator:
             return Committed(commit_ts)
         return (yield from self._commit_explicitly(txn, commit_ts))
 
-    def _handle_first_replies(
-        self, txn: CommitState, routes: Sequence[KeyRoute], replies: Sequence[Any]
-    ) -> tuple[Coro[Any], ...]:
-        """Record the successful first prewrites, and return coroutines that continue the others."""
-        retries = []
-        for (descriptor, node, key_slice), reply in zip(routes, replies, strict=True):
-            if type(reply) is PrewriteResponse:
-                txn.key_commit_ts.update(zip(txn.keys[key_slice], reply.key_commit_ts, strict=True))
-                continue
-            if reply is None or type(reply) in ROUTING_ERRORS:
-                txn.ambiguous = txn.ambiguous or reply is None
-                self._router.record_failure(descriptor, node, reply)
-                reply = MOVED
-            retries.append(self._prewrite_batch(txn, txn.writes[key_slice], reply))
-        return tuple(retries)
+    def _prewrite_small(self, txn: CommitState) -> Coro[None]:
+        """Prewrite to all ranges at once. After a lost conflict, `commit` aborts without waiting for this to end.
+
+        The other prewrites may be waiting for intents themselves. Meanwhile the intents that this transaction already
+        has would block others, although it can no longer commit.
+        """
+        routes = self._router.range_cache.route_keys(txn.keys)
+        if routes:
+            yield Gather(tuple([self._prewrite_route(txn, route) for route in routes]))
+        else:
+            yield from self._prewrite_in_batches(txn, txn.writes)
+        txn.can_proceed.set()
+        # If the intents are already being resolved, a prewrite may have written one behind that.
+        if txn.final_ts is not None and self._enqueue_resolution(txn, txn.final_ts):
+            yield from self._resolve_worker()
+
+    def _prewrite_route(self, txn: CommitState, route: KeyRoute) -> Coro[None]:
+        """Send a prewrite to a cached leader, and continue with retries only if that fails."""
+        descriptor, node, key_slice = route
+        writes, timeout = txn.writes[key_slice], min(RPC_TIMEOUT_SECONDS, txn.deadline - self._router.now())
+        message = txn.prewrite(writes, txn.start_ts)
+        reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, timeout)
+        if type(reply) is PrewriteResponse:
+            txn.key_commit_ts.update(zip(txn.keys[key_slice], reply.key_commit_ts, strict=True))
+            return
+        if reply is None or type(reply) in ROUTING_ERRORS:
+            txn.ambiguous = txn.ambiguous or reply is None
+            self._router.record_failure(descriptor, node, reply)
+            reply = MOVED
+        yield from self._prewrite_batch(txn, writes, reply)
+
+    def _prewrite_in_batches(self, txn: CommitState, writes: PrewriteItems) -> Coro[Any]:
+        return run_in_batches(self._router, writes, write_key, write_size, partial(self._prewrite_batch, txn))
 
     def _prewrite_batch(self, txn: CommitState, writes: PrewriteItems, reply: Any = None) -> Coro[None]:
         """Send one Prewrite until it succeeds or the commit fails (rules F1 and F2). Rebatch it if the range changes.
@@ -197,7 +207,7 @@ class TxnCoordinator:
                     yield from self._prewrite_batch(txn, writes[len(writes) // 2 :])
                     return
                 case _ if reply is MOVED:
-                    yield from run_in_batches(router, writes, write_key, write_size, partial(self._prewrite_batch, txn))
+                    yield from self._prewrite_in_batches(txn, writes)
                     return
                 case _:  # ReadConflict, TxnAborted, StartTsTooOld, DiskFull, or no reply
                     txn.fail(reply)
@@ -333,6 +343,7 @@ class TxnCoordinator:
 
     def _enqueue_resolution(self, txn: CommitState, commit_ts: int) -> bool:
         """Queue a transaction's intents for resolution. Returns whether the caller should start another worker."""
+        txn.final_ts = commit_ts
         self._resolving.add(txn.txn_id)
         self._resolve_queue.append((FinalizedTxn(txn.keys, txn.txn_id, txn.start_ts, commit_ts), RESOLVE_ATTEMPTS))
         return self._resolve_workers < RESOLVE_WORKERS_MAX

@@ -7,4 +7,5 @@ modules that define msgspec structs.
 - `put`: autocommit puts.
 - `conditional`: conditional puts and adds.
 - `intents`: prewrites, waiting for intents, and intent resolution.
+- `turns`: the effects of the queues on contended keys on commits.
 """

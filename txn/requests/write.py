@@ -22,6 +22,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_head
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.intents import locked_result
+from argosy.txn.evaluation.turns import end_turns, wait_for_turns
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
     Committed,
@@ -96,6 +97,9 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         if machine.min_start_ts >= self.start_ts:
             return Answer(StartTsTooOld(0))
         leader_state, txn_id, txn_commit_ts = machine.active_leader_state, self.txn_id, self.min_commit_ts
+        gates = leader_state.write_gates
+        if gates and (wait := wait_for_turns(gates, self.writes, self.priority, now - request.arrived_at)) is not None:
+            return wait
         for key, _ in self.writes:
             row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
@@ -152,6 +156,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return ApplyResult(TimestampPushed())
         for key, value in self.writes:
             mvcc.put_version(encode_key(key), commit_ts, txn_id, value)
+        if machine.leader_state is not None and machine.leader_state.write_gates:
+            end_turns(machine.leader_state.write_gates, self.writes, self.priority)
         return ApplyResult(Committed(commit_ts))
 
     def _refresh_reads(self, machine: RangeStateMachine, commit_ts: int) -> ApplyResult | None:

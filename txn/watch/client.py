@@ -7,7 +7,8 @@ from typing import Any, Final
 from argosy.node.base.codec import UINT_MAX
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.ranges.base.descriptor import RangeDescriptor
-from argosy.txn.client.database import KvDatabase, backoff_seconds
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.retries.loop import backoff_seconds
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, Unavailable
 from argosy.txn.watch.buffer import Batch, ChangeBuffer, Reply
 from argosy.txn.watch.hub import SharedRequest, Watcher, hub_of

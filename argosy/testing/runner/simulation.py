@@ -35,6 +35,7 @@ from argosy.testing.invariants.convergence import (
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker, ObservedStore
 from argosy.testing.invariants.preconditions import PreconditionChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
+from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.testing.sim.network import random_link_model
@@ -226,6 +227,7 @@ class Simulation:
         wait_for_quiescence(self.world)
         check_replicas_caught_up(self.cluster.nodes, self.world.run)
         check_watches_freed(self.cluster.nodes, self.world.run)
+        check_turns_freed(self.cluster.nodes, self.world.run)
         check_queues_drained(self.cluster.nodes, self.world.run)
         check_garbage_collected(self.cluster.nodes, gc_ts)
         self.cluster.compare_replicas()
@@ -325,6 +327,7 @@ class Simulation:
         )
         if self._watch_checker is not None:
             self._watch_checker.attach(store)
+            TurnChecker(store).attach()
         self.durability_checker.attach(node, store)
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.attach(store)

@@ -17,6 +17,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql-keys    sql_keys.py         foreign keys and generated keys; no orphan, and no value is generated twice
     sql-schema  sql_schema.py       ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
+    turns       counters.py         `counters` with long queues on few keys, and clients that stall or give up
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
     watches     watches.py          watches under all kinds of writes; every version arrives once and in order
 """
@@ -27,7 +28,7 @@ from random import Random
 from argosy.testing.workloads.bank import BankWorkload
 from argosy.testing.workloads.base import Workload
 from argosy.testing.workloads.contention import ContentionWorkload
-from argosy.testing.workloads.counters import CounterWorkload
+from argosy.testing.workloads.counters import CounterWorkload, TurnWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
 from argosy.testing.workloads.follower_reads import FollowerReadWorkload
 from argosy.testing.workloads.list_append import ListAppendWorkload
@@ -82,5 +83,6 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "locks": LockWorkload,
     "queues": QueueWorkload,
     "sql-keys": _create_sql_keys_workload,
+    "turns": TurnWorkload,
     "sql-schema": _create_sql_schema_workload,
 }

@@ -5,7 +5,7 @@ import pytest
 import argosy
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.testing.sync_cluster import open_sync_cluster
-from argosy.txn.client import transaction
+from argosy.txn.client.reads import count as count_module
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ def test_range_with_several_pages(db):
 
 @pytest.mark.parametrize("excluded_max", [1, 2, 1024])
 def test_transaction_counts_its_own_writes(db, monkeypatch, excluded_max):
-    monkeypatch.setattr(transaction, "COUNT_EXCLUDED_KEYS_MAX", excluded_max)
+    monkeypatch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", excluded_max)
     with db.transaction() as tx:
         for key in "abfgz":
             tx[key] = "new"

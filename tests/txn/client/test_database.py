@@ -7,7 +7,8 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.ranges.routing.router import TIMESTAMP_STALE_SECONDS
-from argosy.txn.client.database import BULK_BATCH_ROWS, KvDatabase, backoff_seconds
+from argosy.txn.client.database import BULK_BATCH_ROWS, KvDatabase
+from argosy.txn.client.retries.loop import backoff_seconds
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import (

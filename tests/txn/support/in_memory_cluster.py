@@ -14,7 +14,7 @@ from typing import Any
 
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.messages import GroupNotFound, NotLeader
+from argosy.node.protocol.messages import GroupNotFound, NotLeader, Refused
 from argosy.node.protocol.state_machine import Answer, Proposal, Request, StartGroup, Wait
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.replica.proposal_batch import build_entries, split_outcomes
@@ -191,7 +191,9 @@ class InMemoryCluster(FaultInjector):
     def dispatch(self, node: int, request: Request) -> None:
         message, target = request.message, self.nodes[node]
         target.coroutines.now = self.now
-        if message.kind == "service":
+        if message.kind == "service" and type(message) not in target.services:
+            self.reply(request, Refused("no handler"))
+        elif message.kind == "service":
             target.coroutines.start(
                 target.services[type(message)](request),
                 lambda reply, error: self.on_service_done(request, reply, error),

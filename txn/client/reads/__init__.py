@@ -2,4 +2,6 @@
 
 - `snapshot_time`: the choice of a snapshot's timestamp.
 - `replica_selector`: follower reads from the nearest replica.
+- `read_ahead`: the pages of a long scan that are fetched early, from several ranges at once.
+- `count`: the count of a span, in several ranges at once.
 """

@@ -52,6 +52,11 @@ class ReplicaSelector:
             timeout -= router.now() - started_at
         return (yield from router.call(key, message, timeout, follow_range_change=follow_range_change))
 
+    def route(self, descriptor: RangeDescriptor, message: Any) -> tuple[int, Any]:
+        """Return the node of the nearest follower, or 0 for the leader, and the query in the form that it accepts."""
+        node = self._choose(descriptor)
+        return node, self._wrap(message) if node else message
+
     def _wrap(self, message: Any) -> FollowerQuery:
         """Return the form of a query that a follower accepts."""
         if type(message) is VersionedRead:

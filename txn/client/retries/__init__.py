@@ -1,0 +1,6 @@
+"""The retries of aborted transactions.
+
+- `loop`: the attempts of one `run` call, with their priority, backoff and deadline.
+- `turns`: the turns that those attempts take on contended keys (`txn/contention/`).
+- `hints`: the keys that a connection has recently found contended.
+"""

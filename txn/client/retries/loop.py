@@ -1,0 +1,110 @@
+"""The retry state of `KvDatabase.run`, `Database.run` and `AsyncDatabase.run`.
+
+Only `Aborted` is retried, which includes an unknown outcome that turned out not to be a commit.
+"""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
+
+if TYPE_CHECKING:
+    from argosy.txn.client.database import KvDatabase
+    from argosy.txn.client.retries.turns import Turns
+
+BACKOFF_SECONDS_MIN = 0.005
+BACKOFF_SECONDS_MAX = 0.5
+# After more failures than this the queue evidently does not help, as against plain puts, and retries also back off.
+IMMEDIATE_RETRIES_MAX: Final = 4
+
+
+def backoff_seconds(failures: int, rng: Callable[[], float]) -> float:
+    """Return the delay before a retry: exponential in `failures`, capped, and with jitter."""
+    return min(BACKOFF_SECONDS_MAX, BACKOFF_SECONDS_MIN * 2.0 ** min(failures, 16)) * (0.5 + rng())
+
+
+def followed_unknown_outcome(error: Aborted) -> bool:
+    """Return whether an outage caused the abort. It used up the timeout, which a retry loop then restarts once."""
+    return isinstance(error.__cause__, OutcomeUnknown)
+
+
+class RetryLoop:
+    """The turns, backoff, deadline and priority of the attempts of one `run` call.
+
+    Every attempt keeps the priority of the first, so the transaction eventually becomes the oldest and wins its
+    conflicts. `function` is the application's function, if there is one.
+
+    Without a `deadline`, the timeout starts at the first failure, for two reasons: even a very slow first attempt
+    deserves a retry, and a client's clock is not updated between operations. It starts once more after an outage (rule
+    U3).
+    """
+
+    def __init__(self, database: "KvDatabase", function: object, timeout: float, deadline: float | None = None) -> None:
+        self._database, self._function = database, function
+        self._timeout, self._deadline = timeout, deadline
+        self._priority = self._failures = 0
+        self._extended = self._deferred = False
+        self._turns: Turns | None = None
+
+    @property
+    def is_queued(self) -> bool:
+        """Whether the caller should run `leave_queues` if it gives up."""
+        return self._turns is not None and self._turns.is_queued
+
+    def begin(self) -> KvTransaction:
+        """Begin the next attempt."""
+        attempt = self._database.begin(self._priority)
+        if self._turns is not None or self._database.contention_hints.by_key:
+            self._ensure_turns().attach(attempt.state)
+        return attempt
+
+    def commit(self, attempt: KvTransaction) -> Coro[int]:
+        """Commit like `KvDatabase.commit_resolving`. Also raises Aborted if the attempt should queue first."""
+        if self._turns is None:
+            return self._database.commit_resolving(attempt, find_conflict=True)
+        return self._commit_in_turn(attempt, self._turns)
+
+    def _commit_in_turn(self, attempt: KvTransaction, turns: "Turns") -> Coro[int]:
+        has_time = self._deadline is None or self._database.router.now() < self._deadline
+        if has_time and not attempt.finished and turns.should_defer(attempt.state):
+            self._deferred = True
+            raise Aborted("transaction aborted because others are waiting for its keys; retry the transaction")
+        commit_ts = yield from self._database.commit_resolving(attempt, find_conflict=True)
+        turns.note_commit(attempt.state)
+        yield from self.leave_queues()
+        return commit_ts
+
+    def prepare_retry(self, attempt: KvTransaction, error: Aborted) -> Coro[None]:
+        """Roll back an aborted attempt, and choose its turns or back off. Raises `error` at the deadline."""
+        attempt.rollback()
+        router, deferred, self._deferred = self._database.router, self._deferred, False
+        self._priority = attempt.priority
+        if not self._extended and followed_unknown_outcome(error):
+            self._deadline, self._extended = router.now() + self._timeout, True
+        elif self._deadline is None:
+            self._deadline = router.now() + self._timeout
+        elif router.now() >= self._deadline and not deferred:
+            raise error
+        if deferred:
+            return
+        self._failures += 1
+        will_queue = bool(error.key) and self._ensure_turns().note_conflict(attempt.state, error.key, self._failures)
+        if not will_queue or self._failures > IMMEDIATE_RETRIES_MAX:
+            yield from self.leave_queues()
+            yield Sleep(backoff_seconds(self._failures, router.rng))
+
+    def leave_queues(self) -> Coro[None]:
+        """End the transaction's turns and waits in the background."""
+        if self._turns is not None and self._turns.is_queued:
+            yield Spawn(self._turns.leave_queues())
+
+    def _ensure_turns(self) -> "Turns":
+        if self._turns is None:
+            from argosy.txn.client.retries import turns  # A program without conflicts never loads it.
+
+            code = getattr(self._function, "__code__", None)
+            self._turns = turns.Turns(self._database.router, self._database.contention_hints, code)
+        self._turns.deadline = self._deadline or 0.0
+        return self._turns

@@ -34,10 +34,12 @@ class Store:
         finally:
             trees.environment.close()
 
-    def write(self, changes: dict[bytes, bytes | None]) -> None:
+    def write(self, changes: dict[bytes, bytes | None], as_columns: bool = False) -> None:
         stored = {key: None if value is None else encode_row(key, 0, value) for key, value in changes.items()}
-        keys = sorted(stored)
-        self.with_writer(lambda writer: writer.write_columns(keys, [stored[each] for each in keys]))
+        if as_columns:
+            self.with_writer(lambda writer: writer.write_columns(*zip(*sorted(stored.items()), strict=True)))
+        else:
+            self.with_writer(lambda writer: writer.write(sorted(stored.items())))
         self.rows = {key: value for key, value in (self.rows | stored).items() if value is not None}
 
     def clear(self, first: bytes, last: bytes) -> None:
@@ -117,7 +119,7 @@ def test_long_runs_rebuild_their_segments(tmp_path, value_bytes):
         {key(number): value for number in range(573, 1500)} | {longest: value},
         {key(number): None if number == 100 else value for number in range(2000)},
     ):
-        store.write(changes)
+        store.write(changes, as_columns=True)
         rows, segments = store.verified()
         assert rows == sorted(store.rows.items())
         assert all(each.digest.rows <= digests.SEGMENT_ROWS_MAX for each in segments)
@@ -131,6 +133,6 @@ def test_long_run_and_export_notice_a_lost_row(tmp_path):
     store.write({key(1): b"a", key(2): b"b"})
     store.with_writer(lambda writer: writer._rows.pop(key(2)))
     with pytest.raises(CorruptionError, match="do not match their digest"):
-        store.write({key(number): b"v" for number in range(10, 500)})
+        store.write({key(number): b"v" for number in range(10, 500)}, as_columns=True)
     with pytest.raises(CorruptionError, match="do not match their digest"):
         store.with_writer(lambda writer: list(writer.verified_rows(b"", KEYS_END)))

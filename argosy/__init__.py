@@ -54,6 +54,7 @@ if TYPE_CHECKING:
         DirectoryInUse,
         DiskError,
         NodeError,
+        PermissionDenied,
     )
     from argosy.runtime.entry import connect, open
     from argosy.txn.protocol.errors import (
@@ -117,6 +118,7 @@ __all__ = [
     "NotACounter",
     "ObjectMapping",
     "OutcomeUnknown",
+    "PermissionDenied",
     "Queue",
     "QueueItem",
     "Registration",
@@ -151,6 +153,7 @@ _EXPORTS = {
         "DirectoryInUse",
         "DiskError",
         "NodeError",
+        "PermissionDenied",
     ),
     "argosy.runtime.entry": ("connect", "open"),
     "argosy.txn.protocol.errors": (

@@ -18,5 +18,6 @@ X, U, Q and M), and argues their correctness.
 - `watch`: ordered streams of the changes in a span.
 - `leases`: leases with a time to live, and the keys that are deleted with them.
 - `recipes`: locks, elections, semaphores, barriers, queues and the service registry.
+- `access`: the enforcement of roles, changes to users, and passwords.
 - `gc`: garbage collection of old versions and of dropped tables.
 """

@@ -14,6 +14,7 @@ Each command family is one module, which holds its click declarations and its im
     check.py         check: looks for corrupt data
     recover.py       recover: restarts ranges that have lost their quorum
     cert.py          cert: creates and shows TLS certificates
+    auth.py          auth: manages users and roles
     sql.py           sql: runs the SQL shell
     bench.py         bench and demo: run the benchmark program and the demo
     support/         code that the commands share
@@ -73,6 +74,7 @@ COMMANDS = {
     "argosy.cli.check": {"check": "Look for corrupt data."},
     "argosy.cli.recover": {"recover": "Recover from a permanently lost quorum."},
     "argosy.cli.cert": {"cert": "Create, renew and show TLS certificates."},
+    "argosy.cli.auth": {"auth": "Manage users and roles, and enable access control."},
     "argosy.cli.sql": {"sql": "Run SQL interactively or from scripts."},
     "argosy.cli.bench": {
         "bench": "Run benchmarks on this machine.",

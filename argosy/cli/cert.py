@@ -1,12 +1,15 @@
 """The command `argosy cert`, which creates the cluster's certificate authority (CA) and its certificates."""
 
 import sys
+from contextlib import suppress
 from typing import Any
 
 import click
 
 from argosy.cli.support.cert_expiry import expiry_warnings
 from argosy.cli.support.output import console, make_table, print_json
+from argosy.node.base.errors import NodeError
+from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.node.transport.certificates import CertificateInfo, create_ca, create_certificate, read_certificates
 
 DEFAULT_VALIDITY_DAYS = 3650
@@ -70,17 +73,24 @@ def node(folder: str, authority: str, days: int) -> None:
 @directory_argument
 @authority_option
 @days_option
-def client(folder: str, authority: str, days: int) -> None:
+@click.option("--user", metavar="NAME", help="Name this user in the certificate, for access control.")
+def client(folder: str, authority: str, days: int, user: str | None) -> None:
     """Write client.crt, client.key and ca.crt to FOLDER.
 
-    The certificate permits all reads, writes and operator commands, but cannot be used to run a node. If FOLDER already
-    has a key, its certificate is renewed.
+    The certificate cannot be used to run a node. It permits all reads, writes and operator commands until `argosy auth
+    enable`, and then what the roles of its user permit. Without --user, that user is "client". If FOLDER already has a
+    key, its certificate is renewed, by default for the same user.
     """
-    _issue(folder, authority, days, "client")
+    if user is None:
+        with suppress(NodeError):  # There is no earlier certificate.
+            user = read_certificates(folder, "client.crt")[0].user
+    elif not is_user_name(user):
+        raise click.BadParameter(f"a user name must have {USER_NAME_RULE}", param_hint="--user")
+    _issue(folder, authority, days, "client", user or "")
 
 
-def _issue(directory: str, ca_directory: str, days: int, name: str) -> None:
-    created = create_certificate(ca_directory, directory, name, is_node=name == "node", days=days)
+def _issue(directory: str, ca_directory: str, days: int, name: str, user: str = "") -> None:
+    created = create_certificate(ca_directory, directory, name, is_node=name == "node", days=days, user=user)
     cert_expiry, ca_expiry = (
         read_certificates(*location)[0].expires for location in ((directory, f"{name}.crt"), (ca_directory, "ca.crt"))
     )
@@ -104,7 +114,7 @@ def show(folder: str, as_json: bool) -> None:
     if as_json:
         print_json(rows)
     else:
-        titles = ("file", "purpose", "expires", "days left", "sha-256")
+        titles = ("file", "purpose", "expires", "days left", "sha-256", "user")
         console().print(make_table("", titles, [tuple(row.values()) for row in rows]))
     warnings = expiry_warnings(certificates)
     for text in warnings:
@@ -119,4 +129,5 @@ def _certificate_json(certificate: CertificateInfo) -> dict[str, Any]:
         "ends": certificate.expires,
         "days_left": certificate.days_left,
         "sha256": certificate.fingerprint,
+        "user": certificate.user,
     }

@@ -202,6 +202,7 @@ def _logged_events(node: LocalNode, log: Any) -> Iterator[EventLog]:
     """Collect the node's cluster events, and log the last ones when the block ends, even after a failure."""
     events = EventLog(log)
     node.store.observer = EventObserver(node.store.replicas.by_group, events)
+    node.store.access.audit.write = log.info
     try:
         yield events
     finally:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 import argosy.ranges.state.unsafe_recovery  # noqa: F401  (registers the command that recovery appends to a log)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
+from argosy.node.protocol.access import Authority
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.raft.messages import Configuration, Member
@@ -111,6 +112,7 @@ def build_store(
     services.update(TurnEndpoint(lambda: store).services())
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
     hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)
+    hooks.create_authority = lambda: _start_authority(store, router)
     store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     update_routes = _route_updater(range_cache, pd_members, on_pd_members_changed)
     _start_tasks(
@@ -141,6 +143,16 @@ def _start_tasks(store: Store, heartbeat_sender: HeartbeatSender) -> None:
     """Start the background tasks that every node runs."""
     for task in (heartbeat_sender.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
         store.start_task(task)
+
+
+def _start_authority(store: Store, router: Router) -> Authority:
+    """Start following the access rules. Only a node with a client that has a user imports their code."""
+    from argosy.txn.access.authority import NodeAuthority
+    from argosy.txn.access.follower import RulesFollower
+
+    follower = RulesFollower(router)
+    store.start_task(follower.run())
+    return NodeAuthority(follower, store.access.audit)
 
 
 def _initial_range_cache(identity: NodeIdentity, pd_members: Sequence[tuple[int, str]]) -> RangeCache:

@@ -3,6 +3,7 @@
 config.py         constants and settings of the node layer
 errors.py         exceptions of the node layer
 codec.py          the `Message` base class, and the MessagePack and CBOR encodings
+permissions.py    the declarations of who may send a request, and user names
 coroutine.py      generator-based coroutines that wait for replies and timers
 clock.py          the node's monotonic clock, and wall time
 files.py          portable sync, preallocation and atomic replacement of files

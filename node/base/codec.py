@@ -20,6 +20,7 @@ import cbor2
 import msgspec
 
 from argosy.node.base.errors import Malformed
+from argosy.node.base.permissions import KeyAccess, Permission
 
 DEPTH_MAX = 12
 UINT_MAX = (1 << 63) - 1
@@ -49,6 +50,12 @@ class Dispatchable:
     # Whether this reply only carries rows that were read. It may then be replaced by `OVERLOADED` if it is too large
     # for the reply budget.
     holds_rows: ClassVar[bool] = False
+    # Who may send this request (node/base/permissions.py). A subclass inherits the declaration of its base.
+    permission: ClassVar[Permission] = "node"
+
+    def key_access(self) -> KeyAccess | None:
+        """Return all that a request with the permission "keys" reads and writes. With None, it needs an admin."""
+        return None
 
 
 class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=False, forbid_unknown_fields=True):

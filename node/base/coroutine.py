@@ -23,6 +23,7 @@ from math import inf
 from typing import Any, TypeVar
 
 from argosy.node.base.codec import Dispatchable
+from argosy.node.base.errors import PermissionDenied
 
 T = TypeVar("T")
 Coro = Generator[Any, Any, T]
@@ -429,5 +430,6 @@ class CoroutineRunner:
 
 
 def _raise_on_error(_: Any, error: BaseException | None) -> None:
-    if error is not None:
+    # A client's background work ends when its user loses a role. The application's next call gets the same error.
+    if error is not None and not isinstance(error, PermissionDenied):
         raise error

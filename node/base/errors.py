@@ -39,6 +39,15 @@ def _restore_error(error_class: type[ArgosyError], arguments: tuple[object, ...]
 
 
 @public
+class PermissionDenied(ArgosyError):
+    """The roles of `user` do not permit the operation. It had no effect, and retrying cannot help."""
+
+    def __init__(self, message: str, user: str = "") -> None:
+        super().__init__(message)
+        self.user = user
+
+
+@public
 class NodeError(ArgosyError):
     """A node cannot start or continue. The message says what happened, where, and what to do."""
 

@@ -5,6 +5,7 @@ ports.py           the interfaces of the store, the log store and the state stor
 state_machine.py   the interface of a replicated state machine
 requests.py        the base classes of requests, one for each dispatch path
 messages.py        routing replies and admin requests
+access.py          the messages and interfaces of access control
 disk_messages.py   messages about full disks
 scrub_messages.py  messages that verify and compare replicas
 tags.py            the tags of all message classes

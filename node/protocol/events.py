@@ -65,12 +65,13 @@ class Hello:
 class Connected:
     """A completed handshake. The driver never reuses a `conn_id`.
 
-    `client_certificate` is True if the peer's TLS certificate is only that of a client (node/raftstore/access.py).
+    `user` identifies a client to access control (node/raftstore/access.py). It is empty for a node, and over TCP
+    without TLS.
     """
 
     conn_id: int
     hello: Hello
-    client_certificate: bool = False
+    user: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
 from argosy.node.protocol.state_machine import Request, StateMachine, StateView
 
@@ -177,7 +178,7 @@ class StoreHooks:
     """The state machines, services, timestamps and routes that the higher layers supply to a store.
 
     `try_timestamp` returns a fresh timestamp if one is available within the current step (rule O3). If it returns None,
-    the store requests one with `fetch_timestamps`.
+    the store requests one with `fetch_timestamps`. Without `create_authority`, access control is off.
     """
 
     create_machine: Callable[[int, bytes, StateStorePort], StateMachine]
@@ -185,3 +186,4 @@ class StoreHooks:
     fetch_timestamps: Callable[[int], Coro[int | None]]
     try_timestamp: Callable[[], int | None]
     routes: AddressBook
+    create_authority: Callable[[], Authority] | None = None

@@ -1,6 +1,9 @@
 """The messages with which replicas are verified and compared. Each request names its group in the frame."""
 
+from typing import ClassVar
+
 from argosy.node.base.codec import Message, UInt
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 
@@ -18,6 +21,7 @@ class VerifyRows(ScrubRequest, Message, frozen=True, tag=Tag.VERIFY_ROWS):
     """
 
     start: bytes = b""
+    permission: ClassVar[Permission] = "inspect"
 
 
 class VerifyRowsResponse(Message, frozen=True, tag=Tag.VERIFY_ROWS_RESPONSE):
@@ -33,6 +37,8 @@ class CompareReplicas(ScrubRequest, Message, frozen=True, tag=Tag.COMPARE_REPLIC
 
     The reply is `CompareReplicasResponse` or `NotLeader`.
     """
+
+    permission: ClassVar[Permission] = "inspect"
 
 
 class CompareReplicasResponse(Message, frozen=True, tag=Tag.COMPARE_REPLICAS_RESPONSE):

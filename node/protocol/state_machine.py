@@ -46,12 +46,24 @@ class StateView(Protocol):
         ...
 
 
+class Caller(Protocol):
+    """The user who has sent a request, as access control sees it (node/raftstore/access.py)."""
+
+    def check(self, message: Any) -> Any:
+        """Return the `Denied` reply for a request or a part of one, or None if the user may send it."""
+        ...
+
+    def filter_reply(self, reply: Any) -> Any:
+        """Return the reply that the user gets."""
+        ...
+
+
 class Request(FastStruct):
     """One attempt of a request from a client or node, from its arrival until its reply.
 
     `arrived_at` is a time on the node's clock. `ts` is the timestamp fetched for the request after its arrival, or 0.
     If `batch` is set, this object stands for those requests, which share one log entry. `keys_scanned` is the work done
-    by a long query.
+    by a long query. `caller` is set if the reply must pass through access control.
     """
 
     conn_id: int
@@ -64,6 +76,7 @@ class Request(FastStruct):
     ts: int = 0
     batch: "Sequence[Request]" = ()
     keys_scanned: int = 0
+    caller: Caller | None = None
 
 
 class BatchedCommand(Protocol):

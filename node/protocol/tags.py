@@ -28,6 +28,10 @@ class Tag:
     DURABLE_STATE_RESPONSE: Final = 30
     READ_INDEX_GRANT: Final = 31
 
+    # node/protocol/access.py
+    DENIED: Final = 340
+    ACT_AS: Final = 341
+
     # node/raftstore/proxy.py
     PROXY_REQUEST: Final = 32
 
@@ -111,6 +115,14 @@ class Tag:
     SET_NODE_STATE: Final = 114
     SET_SETTINGS: Final = 115
     CLUSTER_SETTINGS: Final = 116
+
+    # ranges/placement/protocol/access.py
+    GRANT: Final = 342
+    USER: Final = 343
+    ACCESS_RULES: Final = 344
+    GET_ACCESS_RULES: Final = 345
+    SET_ACCESS_RULES: Final = 346
+    ACCESS_RULES_CHANGED: Final = 347
 
     # ranges/placement/protocol/merge.py
     ADMIN_MERGE: Final = 80

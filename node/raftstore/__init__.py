@@ -2,7 +2,8 @@
 
 - `store`: the `Store` class and the order of work within a step.
 - `inbox`: validates received frames and delivers their contents.
-- `access`: lists the requests that a client certificate permits.
+- `access`: identifies the user of a client's request, and checks its permission.
+- `audit`: logs admin actions and refusals.
 - `dispatcher`: routes a request to a service or a replica, batches commands and assigns timestamps.
 - `local_reads`: answers the node's own queries under a lease, without a message.
 - `outbox`: collects a step's outgoing messages into frames, and tracks the connections to other nodes.

@@ -58,8 +58,6 @@ class Dispatcher(DispatchQueues):
         self.follower_reads = FollowerReads(store)
         # The running services that have a `reply_if_cut_off`, by connection and request id.
         self.interruptible: dict[tuple[int, int], Request] = {}
-        # The connections that may not send requests reserved for nodes.
-        self.client_cert_connections: set[int] = set()
         self._next_flush_at = -inf
         # The time at which each client connection closed, oldest first.
         self._closed_connections: dict[int, float] = {}
@@ -78,7 +76,6 @@ class Dispatcher(DispatchQueues):
 
         No request waits longer than REQUEST_TIMEOUT_SECONDS, so connections that closed before that are forgotten.
         """
-        self.client_cert_connections.discard(conn_id)
         closed, now = self._closed_connections, self._store.now
         while closed and (
             len(closed) >= CLOSED_CONNECTIONS_MAX or now - next(iter(closed.values())) > REQUEST_TIMEOUT_SECONDS

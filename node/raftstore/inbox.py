@@ -13,7 +13,6 @@ from argosy.node.base.config import FOLLOWER_LOAD_MAX, PD_GROUP_ID, REQUEST_COST
 from argosy.node.base.errors import RECOVERY_ADVICE, Malformed
 from argosy.node.liveness.support import SupportMessage
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
-from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.raft_codec import RaftRow, decode_raft_row, encode_raft_row
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import (
@@ -26,7 +25,6 @@ from argosy.node.raft.messages import (
     RaftMessage,
     SteppedDown,
 )
-from argosy.node.raftstore.access import permission_denied_reason
 from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import PROBE_AFTER
 
@@ -92,9 +90,8 @@ def handle_frame(store: "Store", frame: Frame) -> None:
     if decoded is None:
         store.outbox.disconnect(conn_id)
     elif kind == REQUESTS:
-        store.handle_requests(
-            _authorize_requests(store, decoded) if conn_id in store.dispatcher.client_cert_connections else decoded
-        )
+        users = store.access.user_by_connection
+        store.handle_requests(store.access.authorize(users[conn_id], decoded) if conn_id in users else decoded)
     elif kind == RAFT:
         _handle_raft_messages(store, node, decoded)
     elif kind == REPLIES:
@@ -122,18 +119,6 @@ def _admit_requests(store: "Store", conn_id: int, payload: Any) -> Any:
         return payload
     store.outbox.reject(conn_id, payload[count:])
     return payload[:count]
-
-
-def _authorize_requests(store: "Store", requests: list[Request]) -> list[Request]:
-    """Refuse the requests that a client certificate does not permit. Returns the others."""
-    permitted = []
-    for request in requests:
-        reason = permission_denied_reason(request.message)
-        if reason:
-            store.reply(request, Refused(reason))
-        else:
-            permitted.append(request)
-    return permitted
 
 
 def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, int, RaftMessage]]) -> None:

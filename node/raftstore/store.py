@@ -13,6 +13,7 @@ from argosy.node.admission.requests import LIGHT_STEP_EVENTS, RequestAdmission
 from argosy.node.base.codec import Dispatchable, encode
 from argosy.node.base.config import DISK_STALL_WARNING_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, NodeSettings
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
+from argosy.node.protocol.access import ActAs
 from argosy.node.protocol.events import (
     Connected,
     DigestComputed,
@@ -35,6 +36,7 @@ from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.requests import QueryRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import RaftMessage, Tick
+from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.dispatcher import Dispatcher
 from argosy.node.raftstore.inbox import handle_frame
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION, LocalReader
@@ -95,7 +97,9 @@ class Store(StoreContext):
         self._resumptions: list[Resumption] = []
         self._has_pending_sends = False  # A coroutine has sent a request since the last step ended.
         self.scrubber = Scrubber(self)
-        self.dispatcher = Dispatcher(self, {**self.scrubber.services(), **hooks.services}, hooks.fetch_timestamps)
+        self.access = AccessControl(self, hooks.create_authority)
+        services = {ActAs: self.access.act_as, **self.scrubber.services(), **hooks.services}
+        self.dispatcher = Dispatcher(self, services, hooks.fetch_timestamps)
         self._ready_queue: dict[Replica, None] = {}
         # The replicas that handled a `Ready` or an acknowledgement in the last step.
         self.processed: list[Replica] = []
@@ -325,14 +329,15 @@ class Store(StoreContext):
         if event.hello.role == PeerRole.NODE:
             self.outbox.on_connected(event.hello.node, event.conn_id)
             self.hooks.routes.update_pd_nodes(event.hello.routes)
-        elif event.client_certificate:
-            self.dispatcher.client_cert_connections.add(event.conn_id)
+        elif event.user:
+            self.access.user_by_connection[event.conn_id] = event.user
 
     def _on_disconnected(self, event: Disconnected) -> None:
         node = self.outbox.on_disconnected(event.conn_id, event.node, self.now)
         if node:
             self.coroutines.on_disconnect(node)
         elif event.conn_id >= 0:
+            self.access.user_by_connection.pop(event.conn_id, None)
             self.dispatcher.on_client_closed(event.conn_id)
         self.reply_budget.update(SendBacklog(event.conn_id, 0, self.now))
 
@@ -370,6 +375,8 @@ class Store(StoreContext):
         if request.conn_id == LOCAL_CONNECTION:
             self._resumptions.append((self.coroutines.on_reply, request.request_id, reply))
             return
+        if request.caller is not None:
+            reply = request.caller.filter_reply(reply)
         body = encode(reply)
         if len(body) >= LARGE_REPLY_BYTES:
             # A proxied read is a service here, and only its reply shows that it has changed nothing.

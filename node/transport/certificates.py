@@ -21,13 +21,17 @@ from argosy.node.base.files import write_atomic
 
 @dataclass(frozen=True, slots=True)
 class CertificateInfo:
-    """A summary of a certificate. `expires` is a UTC date, and `fingerprint` is a prefix of its SHA-256 hash."""
+    """A summary of a certificate. `expires` is a UTC date, and `fingerprint` is a prefix of its SHA-256 hash.
+
+    `user` is the common name of a client certificate, and empty for any other.
+    """
 
     file: str
     purpose: str
     expires: str
     days_left: int
     fingerprint: str
+    user: str = ""
 
 
 def read_certificates(directory: str | Path, pattern: str = "*.crt") -> list[CertificateInfo]:
@@ -45,7 +49,9 @@ def parse_peer_certificate(der: bytes) -> CertificateInfo:
 
 def _describe(file: str, certificate: x509.Certificate) -> CertificateInfo:
     expires, fingerprint = certificate.not_valid_after_utc, certificate.fingerprint(hashes.SHA256()).hex()[:16]
-    return CertificateInfo(file, _purpose(certificate), f"{expires:%Y-%m-%d}", days_until(expires), fingerprint)
+    purpose, names = _purpose(certificate), certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+    user = str(names[0].value) if purpose == "a client" and names else ""
+    return CertificateInfo(file, purpose, f"{expires:%Y-%m-%d}", days_until(expires), fingerprint, user)
 
 
 def _load_certificates(file: Path) -> list[x509.Certificate]:
@@ -90,19 +96,20 @@ def create_ca(directory: str | Path, days: int = 3650) -> None:
 
 
 def create_certificate(
-    ca_directory: str | Path, directory: str | Path, name: str = "node", is_node: bool = True, days: int = 3650
+    ca_directory: str | Path,
+    directory: str | Path,
+    name: str = "node",
+    is_node: bool = True,
+    days: int = 3650,
+    user: str = "",
 ) -> bool:
     """Write `<name>.crt`, `<name>.key` and a copy of `ca.crt` into `directory`, signed by the CA in `ca_directory`.
 
     Only with `is_node` may the holder accept connections and act as a node. An existing key is kept, and its
-    certificate is replaced atomically. Returns whether a new key was created. Raises `NodeError`.
+    certificate is replaced atomically. The common name is `user`, or else `name`. Returns whether a new key was
+    created. Raises `NodeError`.
     """
-    ca_directory = Path(ca_directory)
-    try:
-        issuer = x509.load_pem_x509_certificate((ca_directory / "ca.crt").read_bytes())
-        issuer_key = _load_key(ca_directory / "ca.key")
-    except (OSError, ValueError, NodeError) as error:
-        raise NodeError(f"cannot load a certificate authority from {ca_directory}: {error}") from error
+    issuer, issuer_key = _load_authority(Path(ca_directory))
     directory = _ensure_directory(directory)
     trusted = directory / "ca.crt"
     if trusted.exists() and issuer not in _load_certificates(trusted):
@@ -114,7 +121,7 @@ def create_certificate(
     is_new_key = not key_file.exists()
     key = ec.generate_private_key(ec.SECP256R1()) if is_new_key else _load_key(key_file)
     usages = [ExtendedKeyUsageOID.CLIENT_AUTH] + [ExtendedKeyUsageOID.SERVER_AUTH] * is_node
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, user or name)])
     builder = (
         _certificate_builder(subject, issuer.subject, key, days)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
@@ -133,6 +140,13 @@ def create_certificate(
     if not trusted.exists():
         _write_new_file(trusted, issuer.public_bytes(Encoding.PEM))
     return is_new_key
+
+
+def _load_authority(directory: Path) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
+    try:
+        return x509.load_pem_x509_certificate((directory / "ca.crt").read_bytes()), _load_key(directory / "ca.key")
+    except (OSError, ValueError, NodeError) as error:
+        raise NodeError(f"cannot load a certificate authority from {directory}: {error}") from error
 
 
 def _key_usage(is_ca: bool) -> x509.KeyUsage:

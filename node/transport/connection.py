@@ -4,6 +4,7 @@ from typing import Any, Final, cast
 
 from argosy.node.base.config import OUTBOX_BYTES_MAX
 from argosy.node.base.errors import Malformed, VersionMismatch
+from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
 from argosy.node.protocol.events import FrameKind, Hello
 from argosy.node.transport.frame import FrameDecoder, encode_frame
 from argosy.node.transport.handshake import HELLO_BYTES_MAX
@@ -82,6 +83,14 @@ class Connection:
     def peer_may_be_node(self) -> bool:
         """Return whether the peer may act as a node, which requires TCP, and with TLS a node certificate."""
         return not self.is_local_client and (self.tls is None or self.tls.peer_is_node())
+
+    def client_user(self) -> str:
+        """Return the user that a client on this connection is, or an empty string if nothing identifies it."""
+        if self.is_local_client:
+            return DIRECTORY_OWNER
+        if self.tls is None:
+            return ""
+        return NODE_CERTIFICATE if self.tls.peer_is_node() else self.tls.peer_user()
 
     def decode_frames(self, received: bytes | memoryview) -> list[tuple[int, Any]]:
         """Return the frames that these bytes complete.

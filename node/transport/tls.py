@@ -2,7 +2,7 @@
 
 Both sides present a certificate signed by the cluster's CA (`ca.crt`). A node certificate allows both server and client
 authentication. A client certificate allows only the latter, so a client cannot pose as a node. Names in certificates
-are not compared with addresses, because a certificate proves only membership of the cluster.
+are not compared with addresses. The common name of a client certificate is its user.
 """
 
 import logging
@@ -11,8 +11,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 from os import PathLike
 from pathlib import Path
+from typing import Any
 
 from argosy.node.base.errors import Malformed, NodeError
+from argosy.node.base.permissions import NAMELESS, is_user_name
 
 READ_BYTES_MAX = 256 << 10  # The limit of one read of decrypted bytes.
 _DIFFERENT_CA_MESSAGE = (
@@ -198,6 +200,12 @@ class TlsPipe:
     def peer_certificate(self) -> bytes | None:
         """Return the peer's certificate in DER format."""
         return self._ssl_object.getpeercert(binary_form=True)
+
+    def peer_user(self) -> str:
+        """Return the user that the peer's certificate names as its only common name, or NAMELESS."""
+        certificate: Any = self._ssl_object.getpeercert() or {}
+        names = [value for part in certificate.get("subject", ()) for kind, value in part if kind == "commonName"]
+        return str(names[0]) if len(names) == 1 and is_user_name(names[0]) else NAMELESS
 
     def peer_is_node(self) -> bool:
         """Return whether the peer presented a node certificate."""

@@ -394,7 +394,7 @@ class Transport:
             conn.decoder.defer_batches = True
         conn.decoder.finish_handshake(allowed_kinds(local, remote))
         self._events.append(
-            Connected(conn.conn_id, remote, remote.role == PeerRole.CLIENT and not conn.peer_may_be_node())
+            Connected(conn.conn_id, remote, conn.client_user() if remote.role == PeerRole.CLIENT else "")
         )
 
     # -- receiving -------------------------------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
+from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
@@ -37,8 +38,9 @@ T = TypeVar("T")
 
 GET_ONE_TIMESTAMP = GetTimestamps(1)
 MOVED = EpochNotMatch(())  # returned by `call` if the range version has changed since the first attempt
-# The replies that the router handles itself. `call` returns none of them except MOVED.
-ROUTING_ERRORS = frozenset((NotLeader, GroupNotFound, Busy, RangeNotReady, EpochNotMatch))
+# The replies that the router handles itself. `call` returns none of them except MOVED, and raises
+# PermissionDenied for Denied. That speaks only for the last attempt.
+ROUTING_ERRORS = frozenset((NotLeader, GroupNotFound, Busy, RangeNotReady, EpochNotMatch, Denied))
 
 
 @dataclass(slots=True)
@@ -153,6 +155,8 @@ class Router:
             self._update_leader(group_id, node, reply)
         elif type(reply) is EpochNotMatch:
             self.range_cache.update(reply.descriptors)
+        elif type(reply) is Denied:
+            raise reply.error()
 
     # -- ranges ----------------------------------------------------------------------------------------------------
 
@@ -260,6 +264,8 @@ class Router:
             case RangeNotReady():
                 range_cache.set_leader(group_id, node)
                 yield from self.locate(key, RPC_TIMEOUT_SECONDS)
+            case Denied():
+                raise reply.error()
             case _:  # Busy: retry at the same node after a delay
                 result.reason = reply.reason or "the leader of the range is overloaded"
                 range_cache.set_leader(group_id, node)
@@ -388,8 +394,10 @@ class Router:
             yield self._backoff.sleep(retry, deadline, _leaderless_group(group_id, reply))
 
     def _update_leader(self, group_id: int, node: int, reply: Any) -> None:
-        """Update the cached leader after a timeout or routing error."""
+        """Update the cached leader after a timeout or routing error. Raises PermissionDenied."""
         kind, range_cache = type(reply), self.range_cache
+        if kind is Denied:
+            raise reply.error()
         if reply is None:
             self._record_timeout(group_id, node)
         if kind is NotLeader:

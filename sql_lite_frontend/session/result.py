@@ -8,7 +8,7 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.operators import Operator
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.storage.key_encoding import VERSION_KEY
-from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown, PermissionDenied, Unavailable
 
 T = TypeVar("T")
 
@@ -27,6 +27,8 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
         raise SqlError("40003", str(error)) from error
     except Unavailable as error:
         raise SqlError("08006", str(error)) from error
+    except PermissionDenied as error:
+        raise SqlError("42501", str(error)) from error
     except BadInput as error:
         raise SqlError("54000", str(error)) from error
 

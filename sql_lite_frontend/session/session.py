@@ -30,7 +30,7 @@ from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted, ArgosyError, Unavailable
+from argosy.txn.protocol.errors import Aborted, ArgosyError, PermissionDenied, Unavailable
 
 T = TypeVar("T")
 READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck
@@ -187,7 +187,7 @@ class Session:
                 self.state.require_writable()
             try:
                 return (yield from body(self.state))
-            except (Aborted, Unavailable):
+            except (Aborted, Unavailable, PermissionDenied):
                 self.failed = True
                 raise
         if not writes:

@@ -3,6 +3,7 @@
 from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import is_valid_key
@@ -37,11 +38,16 @@ class AwaitTurn(ServiceRequest, Message, frozen=True, tag=Tag.AWAIT_TURN):
     seconds: float
     protect: bool
     read: bool
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         _check_waiter(self.key, self.priority, self.waiter_id)
         require(0 < self.seconds <= TURN_SECONDS_MAX, f"a turn can last at most {TURN_SECONDS_MAX:g} seconds")
+
+    def key_access(self) -> KeyAccess:
+        """Return the key, as a write if the turn holds up other commits."""
+        return KeyAccess(writes=((self.key, None),)) if self.protect else KeyAccess((self.key,))
 
 
 class TurnResponse(Message, frozen=True, tag=Tag.TURN_RESPONSE):
@@ -62,16 +68,22 @@ class EndTurn(ServiceRequest, Message, frozen=True, tag=Tag.END_TURN):
     key: bytes
     priority: int
     waiter_id: bytes
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         _check_waiter(self.key, self.priority, self.waiter_id)
+
+    def key_access(self) -> KeyAccess:
+        """Return the key."""
+        return KeyAccess((self.key,))
 
 
 class GetContendedKeys(ServiceRequest, Message, frozen=True, tag=Tag.GET_CONTENDED_KEYS):
     """An admin query for the most contended keys of the node that receives it. The reply is ContendedKeysResponse."""
 
     limit: int
+    permission: ClassVar[Permission] = "inspect"
 
     def check(self) -> None:
         """Validate the fields."""

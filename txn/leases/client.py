@@ -7,6 +7,7 @@ from math import ceil, floor, log2
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
+from argosy.node.protocol.access import LeaseIdDenied
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import COORDINATION_SPACE
@@ -34,6 +35,7 @@ from argosy.txn.protocol.errors import (
     QUORUM_HINT,
     Aborted,
     OutcomeUnknown,
+    PermissionDenied,
     Unavailable,
 )
 from argosy.txn.protocol.replies import StartTsTooOld, TxnAborted
@@ -78,7 +80,8 @@ class LeaseClient:
         self._renewer = Renewer(database)
         self._shared: KvLease | None = None
         self._shared_granted: Signal | None = None  # It exists while the shared lease is being granted.
-        self._shared_failure = ""
+        self._shared_failure: Exception = Unavailable("the shared lease was not granted")
+        self._first_id = 0  # Access control gives a user with limited roles its own range of ids.
         self._attachments_until_prune: dict[int, int] = {}
         self._windows: dict[float, tuple[int, int]] = {}  # the end of a window -> its lease id and number of keys
 
@@ -97,9 +100,15 @@ class LeaseClient:
             created_ts = yield from router.get_timestamps(1, deadline - router.now())
             if created_ts is None:
                 raise Unavailable(NO_TIMESTAMP_MESSAGE)
-            lease_id, sent_at = chosen_id or created_ts >> LOGICAL_BITS, router.now()
+            lease_id, sent_at = chosen_id or self._first_id + (created_ts >> LOGICAL_BITS), router.now()
             message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(seconds * 1000))
-            reply = yield from self._send_grant(message, deadline)
+            try:
+                reply = yield from self._send_grant(message, deadline)
+            except LeaseIdDenied as denial:
+                if chosen_id or router.now() >= deadline:
+                    raise PermissionDenied(str(denial), denial.user) from None
+                self._first_id = denial.first_lease_id
+                continue
             if isinstance(reply, LeaseGranted):
                 break
             if chosen_id and isinstance(reply, LeaseExists):
@@ -138,15 +147,15 @@ class LeaseClient:
                 yield Spawn(self._grant_shared(granted))
             yield from Wait(granted)
         if self._shared is None or self._shared is lease:
-            raise Unavailable(self._shared_failure)
+            raise self._shared_failure
         return self._shared
 
     def _grant_shared(self, granted: Signal) -> Coro[None]:
         try:
             self._shared = yield from self.grant(SHARED_TTL_SECONDS)
             self._database.context.on_close = self.close
-        except Unavailable as error:
-            self._shared_failure = str(error)
+        except (Unavailable, PermissionDenied) as error:
+            self._shared_failure = error
         self._shared_granted = None
         granted.set()
 
@@ -224,7 +233,7 @@ class LeaseClient:
         if value is not None:
             try:
                 yield from clean_up(self._database, lease_id)
-            except (Aborted, OutcomeUnknown, Unavailable) as error:
+            except (Aborted, OutcomeUnknown, Unavailable, PermissionDenied) as error:
                 raise Unavailable(f"lease {lease_id} has ended, but the cluster has yet to delete its keys") from error
         return was_live
 

@@ -11,7 +11,7 @@ from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, record_range_key
 from argosy.txn.leases.requests import KeepLeasesAlive, LeaseStatus
-from argosy.txn.protocol.errors import LeaseExpired, Unavailable
+from argosy.txn.protocol.errors import LeaseExpired, PermissionDenied, Unavailable
 
 RENEWALS_PER_TTL: Final = 3
 PERIODS_PER_DOUBLING: Final = 4  # Renewal periods are rounded down to these steps, so that similar TTLs share one.
@@ -162,8 +162,20 @@ class Renewer:
                 yield from self.renew(leases, min(end - now(), ROUND_SECONDS_MAX))
             except Unavailable:
                 yield Sleep(RETRY_SECONDS)
+            except PermissionDenied:
+                yield from Gather(tuple([self._abandon_if_denied(lease) for lease in leases]))
+                return
             else:
                 return
+
+    def _abandon_if_denied(self, lease: KvLease) -> Coro[None]:
+        """Renew a lease by itself, so that one that the user may no longer renew does not end the others."""
+        try:
+            yield from self.renew([lease], ROUND_SECONDS_MAX)
+        except PermissionDenied:
+            lease.abandon()
+        except Unavailable:
+            pass
 
 
 def renewal_period(ttl: float) -> float:

@@ -5,6 +5,7 @@ from struct import pack
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -71,6 +72,14 @@ def _are_within(lease_ids: Sequence[int], start: bytes, end: bytes) -> bool:
     return start <= record_range_key(lease_ids[0]) and record_range_key(lease_ids[-1]) < end
 
 
+def _record_keys(lease_ids: Sequence[int]) -> list[bytes]:
+    return [record_range_key(lease_id) for lease_id in lease_ids]
+
+
+def _records_access(lease_ids: Sequence[int]) -> KeyAccess:
+    return KeyAccess(writes=[(key, None) for key in _record_keys(lease_ids)])
+
+
 def _active_table(machine: RangeStateMachine) -> LeaseTable:
     table = table_of(machine)
     assert table is not None, f"the leader of group {machine.group_id} holds lease records, but has no lease table"
@@ -89,12 +98,17 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
     ttl_ms: int
     needs_timestamp: ClassVar[bool] = True
     row_count: ClassVar[int] = 1
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         require(is_valid_txn_id(self.txn_id) and self.created_ts >= 0, "a grant has an invalid id or timestamp")
         require(is_valid_ttl_ms(self.ttl_ms), "a lease's TTL must be between 1 second and ten years")
         _require_valid_ids((self.lease_id,))
+
+    def key_access(self) -> KeyAccess:
+        """Return the record as a write."""
+        return _records_access((self.lease_id,))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the record is in [start, end)."""
@@ -138,10 +152,15 @@ class KeepLeasesAlive(RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIV
 
     lease_ids: tuple[int, ...]
     renew: bool
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         _require_valid_ids(self.lease_ids)
+
+    def key_access(self) -> KeyAccess:
+        """Return the records, as writes if the leases are renewed."""
+        return _records_access(self.lease_ids) if self.renew else KeyAccess(_record_keys(self.lease_ids))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all records are in [start, end)."""
@@ -181,11 +200,16 @@ class ExpireLeases(RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
     revoke: bool
     needs_timestamp: ClassVar[bool] = True
     only_deletes: ClassVar[bool] = True  # It leads to free space, and a lock must be released on a full disk too.
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         _require_valid_ids(self.lease_ids)
         require(len(self.versions) == len(self.lease_ids), "an expiry needs one version for each lease")
+
+    def key_access(self) -> KeyAccess:
+        """Return the records as writes."""
+        return _records_access(self.lease_ids)
 
     @property
     def row_count(self) -> int:  # type: ignore[override]

@@ -3,7 +3,10 @@
 A `CommitRequest` is delivered at most once. A `CommitChunk` may be resent.
 """
 
+from typing import ClassVar
+
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
@@ -46,6 +49,7 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
     min_commit_ts: int = 0
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -60,6 +64,10 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
         require(0 <= self.chunk_count <= CHUNKS_MAX, f"a commit can have at most {CHUNKS_MAX} chunks")
         _validate_commit_set(self.reads, self.spans, self.writes)
         require(bool(self.writes), "a commit must have at least one write")
+
+    def key_access(self) -> KeyAccess:
+        """Return the read set and the write set."""
+        return KeyAccess(self.reads, self.spans, self.writes)
 
     @property
     def is_small(self) -> bool:
@@ -83,6 +91,7 @@ class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -91,6 +100,10 @@ class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):
             "a commit chunk has an invalid transaction id or index",
         )
         _validate_commit_set(self.reads, self.spans, self.writes)
+
+    def key_access(self) -> KeyAccess:
+        """Return the read set and the write set."""
+        return KeyAccess(self.reads, self.spans, self.writes)
 
 
 class AmbiguousCommit(Message, frozen=True, tag=Tag.AMBIGUOUS_COMMIT):
@@ -104,6 +117,7 @@ class GetConflictKey(ServiceRequest, Message, frozen=True, tag=Tag.GET_CONFLICT_
     """
 
     txn_id: bytes
+    permission: ClassVar[Permission] = "user"
 
     def check(self) -> None:
         """Validate the fields."""

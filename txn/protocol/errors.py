@@ -5,6 +5,7 @@ in starting and stopping a node are in `node/base/errors.py`.
 """
 
 from argosy.node.base.errors import ArgosyError as ArgosyError
+from argosy.node.base.errors import PermissionDenied as PermissionDenied
 from argosy.node.base.errors import public
 
 SNAPSHOT_TOO_OLD_MESSAGE = (
@@ -112,4 +113,5 @@ OPERATION_ERRORS = (
     HistoryCollected,
     LeaseExpired,
     LockLost,
+    PermissionDenied,
 )

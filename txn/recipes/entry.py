@@ -10,7 +10,7 @@ from argosy.txn.leases.attachments import attach
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import record_key
 from argosy.txn.leases.renewal import KvLease
-from argosy.txn.protocol.errors import QUORUM_HINT, LeaseExpired, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import QUORUM_HINT, LeaseExpired, OutcomeUnknown, PermissionDenied, Unavailable
 from argosy.txn.recipes.client import RETRY_SECONDS, TRANSIENT_ERRORS, in_coordination_space, recipe_client
 
 ABANDON_SECONDS: Final = 1.0  # How long a call that has failed or was interrupted waits for the removal of its entry.
@@ -94,6 +94,8 @@ class Entry:
         while self.key:
             try:
                 yield from self.database.delete(self.key)
+                break
+            except PermissionDenied:  # If the row exists at all, it stays until its lease ends.
                 break
             except TRANSIENT_ERRORS as error:
                 # An unanswered delete may still be applied, and must not hit a later entry.

@@ -11,6 +11,7 @@ SEMAPHORE: Final = "semaphore"
 BARRIER: Final = "barrier"
 QUEUE: Final = "queue"
 SERVICE: Final = "service"
+KINDS: Final = (LOCK, ELECTION, SEMAPHORE, BARRIER, QUEUE, SERVICE)
 
 NAME_BYTES_MAX: Final = 200
 # Every waiter reads the entries of all others, so entries are small and few.

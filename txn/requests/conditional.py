@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import VALUE_BYTES_MAX
@@ -82,6 +83,7 @@ class ConditionalPut(ConditionalCommand, Message, frozen=True, tag=Tag.CONDITION
     key: bytes
     value: bytes | None
     version: int
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -90,6 +92,10 @@ class ConditionalPut(ConditionalCommand, Message, frozen=True, tag=Tag.CONDITION
             self.version >= 0 and len(self.value or b"") <= VALUE_BYTES_MAX,
             "a conditional put needs a non-negative version and a value within the size limit",
         )
+
+    def key_access(self) -> KeyAccess:
+        """Return the write."""
+        return KeyAccess((), (), ((self.key, self.value),))
 
     @property
     def only_deletes(self) -> bool:  # type: ignore[override]
@@ -108,11 +114,16 @@ class Add(ConditionalCommand, Message, frozen=True, tag=Tag.ADD):
     created_ts: int
     key: bytes
     amount: int
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         self.check_identity()
         require(COUNTER_MIN <= self.amount <= COUNTER_MAX, "an add's amount must fit in a signed 64-bit integer")
+
+    def key_access(self) -> KeyAccess:
+        """Return the write, whose value is not known yet."""
+        return KeyAccess(writes=((self.key, b""),))
 
     def evaluate(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers) -> ApplyResult:
         """Write the sum if the key holds a counter and the sum is one too."""

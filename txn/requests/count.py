@@ -7,6 +7,7 @@ and one step does no more work than one page of a scan.
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.state.requests import RangeQuery
@@ -31,6 +32,7 @@ class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT
     excluded: tuple[bytes, ...]
     read_ts: int
     is_long: ClassVar[bool] = True
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -41,6 +43,10 @@ class CountRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT
             len(self.excluded) <= COUNT_EXCLUDED_KEYS_MAX and are_valid_keys(self.excluded),
             f"a count can exclude at most {COUNT_EXCLUDED_KEYS_MAX} valid keys",
         )
+
+    def key_access(self) -> KeyAccess:
+        """Return the span."""
+        return KeyAccess(spans=((self.start, self.end),))
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]

@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.requests import FollowerReadRequest
 from argosy.node.protocol.state_machine import Answer, GrantReadIndex, Request, StateMachine, Wait
@@ -46,11 +47,16 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
     returns_rows: ClassVar[bool] = True
     query: ReadRequest | ScanRequest
     stale_read: bool
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields and the wrapped query."""
         self.query.check()
         require(self.query.read_ts > 0 or not self.stale_read, "a stale read must specify its timestamp")
+
+    def key_access(self) -> KeyAccess:
+        """Return the keys or the span of the wrapped query."""
+        return self.query.key_access()
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]

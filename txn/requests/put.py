@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import TXN_ID_BYTES, VALUE_BYTES_MAX
@@ -33,6 +34,7 @@ class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
     expects_followup: ClassVar[bool] = True
     needs_timestamp: ClassVar[bool] = True
     row_count: ClassVar[int] = 1
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -47,6 +49,10 @@ class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
             raise ValueError(
                 "a put needs a 16-byte id, a non-negative created_ts, and a key and value within the size limits"
             )
+
+    def key_access(self) -> KeyAccess:
+        """Return the write."""
+        return KeyAccess((), (), ((self.key, self.value),))
 
     @property
     def only_deletes(self) -> bool:  # type: ignore[override]

@@ -8,6 +8,7 @@ act on the answer only through the log. The replica confirms its leadership, by 
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -48,12 +49,17 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_R
     keys: tuple[bytes, ...]
     read_ts: int
     returns_rows: ClassVar[bool] = True
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         keys = self.keys
         if self.read_ts < 0 or not 0 < len(keys) <= READ_KEYS_MAX or not are_valid_keys(keys):
             raise ValueError(f"a read needs 1 to {READ_KEYS_MAX} valid keys and a non-negative timestamp")
+
+    def key_access(self) -> KeyAccess:
+        """Return the keys."""
+        return KeyAccess(self.keys)
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]
@@ -104,12 +110,17 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
     reverse: bool
     is_long: ClassVar[bool] = True
     returns_rows: ClassVar[bool] = True
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         require(are_valid_spans(((self.start, self.end),)), "a scan has an invalid start or end key")
         require(are_non_negative(self.read_ts, self.limit, self.bytes_max), "a scan has a negative timestamp or limit")
         require(self.start < self.end, "a scan's start key must be below its end key")
+
+    def key_access(self) -> KeyAccess:
+        """Return the span."""
+        return KeyAccess(spans=((self.start, self.end),))
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]
@@ -177,6 +188,7 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
     commit_ts: int
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -185,6 +197,10 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
             "a refresh has an invalid transaction id or timestamp",
         )
         require(are_valid_keys(self.reads) and are_valid_spans(self.spans), "a refresh has invalid keys or spans")
+
+    def key_access(self) -> KeyAccess:
+        """Return the read set."""
+        return KeyAccess(self.reads, self.spans)
 
     @property
     def is_long(self) -> bool:  # type: ignore[override]
@@ -236,6 +252,7 @@ class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS)
     txn_id: bytes
     start_ts: int
     wait_seconds: float
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -247,6 +264,10 @@ class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS)
             0 <= self.wait_seconds <= TXN_LIVENESS_SECONDS_MAX,
             f"a status query's wait must be between 0 and {TXN_LIVENESS_SECONDS_MAX} seconds",
         )
+
+    def key_access(self) -> KeyAccess:
+        """Return the primary key."""
+        return KeyAccess((self.primary,))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the primary key is in [start, end)."""
@@ -276,6 +297,7 @@ class QueryIntent(RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
     key: bytes
     txn_id: bytes
     start_ts: int
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -283,6 +305,10 @@ class QueryIntent(RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
             is_valid_key(self.key) and is_valid_txn_id(self.txn_id) and self.start_ts >= 0,
             "an intent query has an invalid key, transaction id or start_ts",
         )
+
+    def key_access(self) -> KeyAccess:
+        """Return the key."""
+        return KeyAccess((self.key,))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the key is in [start, end)."""

@@ -4,8 +4,10 @@ Any client or node may send them, any number of times. The first outcome written
 """
 
 from collections.abc import Sequence
+from typing import ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -56,6 +58,7 @@ class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY)
     txn_id: bytes
     start_ts: int
     is_primary: bool
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -63,6 +66,10 @@ class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY)
             is_valid_key(self.key) and is_valid_txn_id(self.txn_id) and self.start_ts >= 0,
             "a rollback has an invalid key, transaction id or start_ts",
         )
+
+    def key_access(self) -> KeyAccess:
+        """Return the key as a write, because the command can prevent one."""
+        return KeyAccess(writes=((self.key, None),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the key is in [start, end)."""
@@ -97,6 +104,7 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECO
     start_ts: int
     commit_ts: int
     explicit: bool
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -107,6 +115,10 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECO
         require(
             are_non_negative(self.start_ts, self.commit_ts), "a transaction record has a negative start_ts or commit_ts"
         )
+
+    def key_access(self) -> KeyAccess:
+        """Return the primary key as a write. The sender must also know the transaction's id."""
+        return KeyAccess(writes=((self.primary, None),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the primary key is in [start, end)."""

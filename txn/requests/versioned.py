@@ -3,6 +3,7 @@
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import encode_key
@@ -21,10 +22,15 @@ class VersionedRead(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERS
 
     query: ReadRequest | ScanRequest
     returns_rows: ClassVar[bool] = True
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the wrapped query."""
         self.query.check()
+
+    def key_access(self) -> KeyAccess:
+        """Return the keys or the span of the wrapped query."""
+        return self.query.key_access()
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]

@@ -8,9 +8,10 @@ from collections.abc import Callable, Sequence
 from operator import attrgetter
 from struct import unpack
 from sys import maxsize
-from typing import Any
+from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message, encode
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import TXN_ID_BYTES
@@ -60,6 +61,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -73,6 +75,10 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         )
         valid = bool(self.writes) and are_valid_writes(self.writes)
         require(valid, "a one-phase commit needs writes that are within the size limits and in key order")
+
+    def key_access(self) -> KeyAccess:
+        """Return the read set and the write set."""
+        return KeyAccess(self.reads, self.spans, self.writes)
 
     @property
     def row_count(self) -> int:  # type: ignore[override]

@@ -6,10 +6,11 @@ from typing import Any, Final
 
 from argosy.node.base.codec import UINT_MAX
 from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.node.protocol.access import Denied
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import backoff_seconds
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, Unavailable
+from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, PermissionDenied, Unavailable
 from argosy.txn.watch.buffer import Batch, ChangeBuffer, Reply
 from argosy.txn.watch.hub import SharedRequest, Watcher, hub_of
 from argosy.txn.watch.limits import BUFFER_BYTES_MAX
@@ -55,6 +56,7 @@ class KvWatch(Watcher):
         self._target = 0  # the highest timestamp for which progress was requested
         self._marks: list[int] = []  # the timestamps for which the consumer expects a batch
         self._safe_point = 0  # set if the watch has fallen below it
+        self._denial: PermissionDenied | None = None
         self._failures, self._failed_at = 0, -inf
         self._signal = Signal()
 
@@ -90,6 +92,8 @@ class KvWatch(Watcher):
                 return
             if self._safe_point:
                 raise HistoryCollected(self._safe_point)
+            if self._denial is not None:
+                raise self._denial
             if timed_out:
                 return
             self._signal.clear()
@@ -208,6 +212,8 @@ class KvWatch(Watcher):
         del self._requests[request.message.start]
         if type(reply) is Reply:
             self.buffer.accept(reply)
+        elif type(reply) is Denied:
+            self._denial = reply.error()
         elif reply is not None:
             self._safe_point = reply.safe_point
         else:
@@ -226,10 +232,16 @@ class KvWatch(Watcher):
         if self._marks and min(self._marks) <= buffer.resolved:
             buffer.mark_progress(max([each for each in self._marks if each <= buffer.resolved]))
             self._marks = [each for each in self._marks if each > buffer.resolved]
-        if self._safe_point:
+        has_failed = self._safe_point > 0 or self._denial is not None
+        if has_failed:
             self._stop()
-        if buffer.ready or self._safe_point:
+        if buffer.ready or has_failed:
             self._signal.set()
+
+    def on_denied(self, error: PermissionDenied) -> None:
+        """Raise `error` in the consumer after the batches that are ready."""
+        self._denial = error
+        self.deliver()
 
     def on_fresh_timestamp(self, timestamp: int) -> None:
         """Advance to `timestamp`, with a progress mark if the consumer wants them."""

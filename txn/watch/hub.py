@@ -10,11 +10,13 @@ from typing import Any, Final
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Send, Signal, Spawn, Wait
+from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import Busy
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.watch.buffer import Reply
 from argosy.txn.watch.limits import IDLE_SECONDS, POLL_ADDS_MAX, POLL_SECONDS, PROGRESS_SECONDS, SUBSCRIPTION_ID_BYTES
@@ -41,11 +43,15 @@ class Watcher:
         raise NotImplementedError
 
     def on_reply(self, request: "SharedRequest", reply: Any) -> None:
-        """Take a `Reply`, a `BelowSafePoint`, or None if the request has failed."""
+        """Take a `Reply`, a `BelowSafePoint`, a `Denied`, or None if the request has failed."""
         raise NotImplementedError
 
     def deliver(self) -> None:
         """Pass on what the replies of one poll have completed."""
+        raise NotImplementedError
+
+    def on_denied(self, error: PermissionDenied) -> None:
+        """Fail, because the connection's user may not look up routes."""
         raise NotImplementedError
 
     def on_fresh_timestamp(self, timestamp: int) -> None:
@@ -241,7 +247,7 @@ class WatchHub:
         request.subscription.unsent.pop(request.request_id, None)
         if type(answer) is ChangesResponse:
             answer = Reply(answer)
-        elif type(answer) is not BelowSafePoint:
+        elif type(answer) not in (BelowSafePoint, Denied):
             if type(answer) is not Busy and request.descriptor.start not in self._repairs:
                 self._router.record_failure(request.descriptor, request.subscription.node, answer)
                 self._start_repair(request.descriptor.start)
@@ -259,7 +265,11 @@ class WatchHub:
         return self._repairs[key]
 
     def _repair(self, key: bytes) -> Coro[None]:
-        yield from self._router.call(key, FindLeader(key), OPERATION_TIMEOUT_SECONDS)
+        try:
+            yield from self._router.call(key, FindLeader(key), OPERATION_TIMEOUT_SECONDS)
+        except PermissionDenied as error:
+            for watcher in list(self._repairs[key]):
+                watcher.on_denied(error)
         for watcher in self._repairs.pop(key):
             self.schedule(watcher)
 
@@ -268,7 +278,10 @@ class WatchHub:
 
     def _progress(self) -> Coro[None]:
         """Give one fresh timestamp to the watches that are due for one, or will soon be (rule W7)."""
-        timestamp = yield from self._router.get_timestamps()
+        try:
+            timestamp = yield from self._router.get_timestamps()
+        except PermissionDenied:  # The watches learn of it from their next poll.
+            timestamp = None
         oldest = now = self._router.now()
         for watcher in list(self._watchers):
             if watcher.abandoned:

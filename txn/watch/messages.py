@@ -4,6 +4,8 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message, UInt
+from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Answer, Request
@@ -26,7 +28,7 @@ class ChangesRequest(Message, frozen=True, tag=Tag.CHANGES_REQUEST):
     [start, end) is the watched part of the range, and `first` is above `start` when an earlier reply covered only a
     part. The leader resolves up to `target` even if nothing has changed, and not beyond `ceiling` unless that is 0.
 
-    Replies: ChangesResponse, BelowSafePoint, or a routing error.
+    Replies: ChangesResponse, BelowSafePoint, Denied, or a routing error.
     """
 
     group_id: UInt
@@ -38,12 +40,17 @@ class ChangesRequest(Message, frozen=True, tag=Tag.CHANGES_REQUEST):
     target: UInt
     ceiling: UInt
     previous: bool
+    permission: ClassVar[Permission] = "keys"
 
     def check(self) -> None:
         """Validate the fields."""
         require(self.group_id > 0, "a watch request must name a range")
         valid = is_valid_bound(self.start) and is_valid_bound(self.end) and is_valid_bound(self.first)
         require(valid and self.start <= self.first < self.end, "a watch request has an invalid span")
+
+    def key_access(self) -> KeyAccess:
+        """Return the span."""
+        return KeyAccess(spans=((self.start, self.end),))
 
 
 class ChangesResponse(Message, frozen=True, tag=Tag.CHANGES_RESPONSE):
@@ -56,14 +63,17 @@ class ChangesResponse(Message, frozen=True, tag=Tag.CHANGES_RESPONSE):
     changes: tuple[ChangeRow, ...]
 
 
-WatchReply = ChangesResponse | BelowSafePoint | NotLeader | GroupNotFound | EpochNotMatch | RangeNotReady | Busy
+WatchReply = (
+    ChangesResponse | BelowSafePoint | NotLeader | GroupNotFound | EpochNotMatch | RangeNotReady | Busy | Denied
+)
 
 
 class PollWatches(ServiceRequest, Message, frozen=True, tag=Tag.POLL_WATCHES):
     """An edit of a subscription's waiting requests, and a wait for their answers (rule W6).
 
     The polls of a subscription are numbered from 0, and each ends the wait of the previous one. `add` holds requests
-    with their ids. An answered request is removed without being listed in `remove`.
+    with their ids. An answered request is removed without being listed in `remove`. Access control checks each added
+    request by itself, so that one refusal does not end the other watches of a connection.
 
     Replies: PollResponse; Refused if the subscription has lapsed or has missed a poll; or Busy.
     """
@@ -72,6 +82,7 @@ class PollWatches(ServiceRequest, Message, frozen=True, tag=Tag.POLL_WATCHES):
     sequence: UInt
     add: tuple[tuple[UInt, ChangesRequest], ...]
     remove: tuple[UInt, ...]
+    permission: ClassVar[Permission] = "user"
 
     def check(self) -> None:
         """Validate the fields."""
@@ -93,6 +104,7 @@ class FindLeader(RangeQuery, Message, frozen=True, tag=Tag.FIND_LEADER):
     """A query that reads nothing. Sending it through the router repairs the route to `key`. The reply is Done."""
 
     key: bytes
+    permission: ClassVar[Permission] = "user"
 
     def check(self) -> None:
         """Validate the key."""

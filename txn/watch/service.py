@@ -10,7 +10,7 @@ from typing import Any, Final, cast
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Wait
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
-from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.state_machine import Caller, Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -89,7 +89,7 @@ class WatchService:
             cast(PollWatches, request.message),
             self._limits.progress_seconds,
         )
-        subscription = self._edit(message)
+        subscription = self._edit(message, request.caller)
         if not isinstance(subscription, _Subscription):
             return subscription
         subscription.signal.set()
@@ -110,7 +110,7 @@ class WatchService:
             yield from Wait(signal, deadline - store.now)
         return PollResponse((), progress_seconds)
 
-    def _edit(self, message: PollWatches) -> _Subscription | Refused | Busy:
+    def _edit(self, message: PollWatches, caller: Caller | None) -> _Subscription | Refused | Busy:
         """Apply a poll's edits to its subscription, which the first poll creates."""
         counters = self._counters
         counters.polls += 1
@@ -131,6 +131,9 @@ class WatchService:
             self._remove(subscription, request_id)
         for request_id, changes in message.add:
             self._remove(subscription, request_id)
+            if caller is not None and (denied := caller.check(changes)) is not None:
+                subscription.answers.append((request_id, denied))
+                continue
             waiting = subscription.requests[request_id] = _WaitingRequest(subscription, request_id, changes)
             subscription.due[waiting] = None
             counters.requests += 1

@@ -100,7 +100,7 @@ RETAINED_WHEN_IDLE = {
     "ReplicaTimers._timeouts": "timeouts of woken tokens, for a few seconds; the placement driver is never idle",
     "Dispatcher._closed_connections": "client connections that closed shortly before the most recent one",
     "Outbox._dial_slow_at": "dials to nodes that have just gone down",
-    "Dispatcher.client_cert_connections": "open connections",
+    "AccessControl.user_by_connection": "open connections",
     "Dispatcher._services": "a static table",
     **dict.fromkeys(
         ("CheckedStateStore._applied_index", "CheckedStateStore._tombstones", "CheckedLogStore._pending_compactions"),

@@ -2,6 +2,7 @@
 
 - `state_machine`: `ClusterCatalog`, which applies commands and answers queries.
 - `leader_state`: node liveness and other state that only the leader keeps.
+- `access`: the stored users and roles.
 - `heartbeats`: extraction of descriptors and range statistics from node heartbeats.
 - `timestamp_oracle`: the timestamp window, and the samples that serve stale reads.
 """

@@ -24,6 +24,7 @@ from argosy.node.protocol.state_machine import (
 )
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
+from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
@@ -35,6 +36,7 @@ from argosy.ranges.placement.metadata.unsafe_recovery import (
     apply_recovery,
     recovered_node_records,
 )
+from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes, ListRanges
 from argosy.ranges.placement.protocol.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
 from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
@@ -122,6 +124,7 @@ class ClusterCatalog:
         self.nodes: dict[int, NodeRecord] = {row.node: row for row in self._storage.nodes()}
         self.next_ids = self._storage.next_ids()
         self.settings = self._storage.settings()
+        self.access = AccessCatalog(self._storage)
         self.range_index = RangeIndex()
         self.merges = MergeTracker(self._storage)
         self.cluster_view = ClusterView(self.settings)
@@ -164,6 +167,8 @@ class ClusterCatalog:
         self.cluster_view.load.pd_requests += 1
         query = _QUERIES.get(type(request.message))
         if query is None:
+            if isinstance(request.message, GetAccessRules):
+                return self.access.read(request.message, request.arrived_at, now)
             return Answer(Refused(f"the placement driver does not accept the query {type(request.message).__name__}"))
         return query(self, request.message)
 
@@ -471,6 +476,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     PutNode: ClusterCatalog._apply_put_node,
     SetNodeState: ClusterCatalog._apply_set_node_state,
     SetSettings: ClusterCatalog._apply_set_settings,
+    SetAccessRules: lambda catalog, command: catalog.access.apply(command),
     AllocateGroup: ClusterCatalog._apply_allocate_group,
     BeginMerge: ClusterCatalog._apply_begin_merge,
     EndMerge: ClusterCatalog._apply_end_merge,

@@ -13,6 +13,7 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, encode_key
 from argosy.ranges.placement.metadata.range_index import RangeEntry
+from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
 
 CATALOG_START = b"\x00"
@@ -23,6 +24,7 @@ _CLUSTER_KEY = b"\x00c"
 _UPPER_BOUND_KEY = b"\x00o"
 _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
+_ACCESS_RULES_KEY = b"\x00a"
 _NODE_PREFIX = b"\x00n"
 _TOKEN_PREFIX = b"\x00t"
 _RANGE_PREFIX = b"\x00d"
@@ -108,6 +110,17 @@ class CatalogStorage:
     def put_settings(self, settings: ClusterSettings) -> None:
         """Write the cluster settings."""
         self._view.put(_SETTINGS_KEY, EMPTY_SUFFIX, _encode_settings(settings))
+
+    def access_rules(self) -> AccessRules:
+        """Return the users and their roles. A cluster that has never had a user stores no row for them."""
+        row = self._view.get(_ACCESS_RULES_KEY, EMPTY_SUFFIX)
+        rules = AccessRules() if row is None else decode(row)
+        assert type(rules) is AccessRules, "the access row must hold AccessRules"
+        return rules
+
+    def put_access_rules(self, rules: AccessRules) -> None:
+        """Write the users and their roles."""
+        self._view.put(_ACCESS_RULES_KEY, EMPTY_SUFFIX, encode(rules))
 
     def node_for_token(self, token: bytes) -> int | None:
         """Return the node that joined with this token, if any."""

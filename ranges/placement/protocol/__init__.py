@@ -5,5 +5,6 @@
 - `admin`: status queries, and requests to split and move ranges.
 - `decommission`: draining, decommissioning and removing nodes.
 - `merge`: starting and ending merges.
+- `access`: users, their roles, and the requests that read and change them.
 - `config`: limits, timeouts and scheduling thresholds.
 """

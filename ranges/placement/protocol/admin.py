@@ -1,6 +1,9 @@
 """Admin messages of the placement driver: status queries, and requests to split and move ranges."""
 
+from typing import ClassVar
+
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import HotSpot
@@ -17,6 +20,8 @@ from argosy.ranges.placement.protocol.requests import (
 
 class ListNodes(PdQuery, Message, frozen=True, tag=Tag.LIST_NODES):
     """A query for the status of every node."""
+
+    permission: ClassVar[Permission] = "inspect"
 
 
 class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
@@ -51,6 +56,7 @@ class ListRanges(PdQuery, Message, frozen=True, tag=Tag.LIST_RANGES):
 
     key: bytes
     count: int
+    permission: ClassVar[Permission] = "inspect"
 
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
@@ -83,6 +89,7 @@ class AdminSplit(PdService, Message, frozen=True, tag=Tag.ADMIN_SPLIT):
     """A request to split the range that contains `key` at that key. The reply is `Done` or `Refused`."""
 
     key: bytes
+    permission: ClassVar[Permission] = "admin"
 
 
 class MoveReplica(PdService, Message, frozen=True, tag=Tag.MOVE_REPLICA):
@@ -91,6 +98,7 @@ class MoveReplica(PdService, Message, frozen=True, tag=Tag.MOVE_REPLICA):
     group_id: int
     source: int
     target: int
+    permission: ClassVar[Permission] = "admin"
 
 
 class MoveLeader(PdService, Message, frozen=True, tag=Tag.MOVE_LEADER):
@@ -98,10 +106,13 @@ class MoveLeader(PdService, Message, frozen=True, tag=Tag.MOVE_LEADER):
 
     group_id: int
     node: int
+    permission: ClassVar[Permission] = "admin"
 
 
 class GetClusterStatus(PdQuery, Message, frozen=True, tag=Tag.GET_CLUSTER_STATUS):
     """A query for the cluster's health and fault tolerance."""
+
+    permission: ClassVar[Permission] = "inspect"
 
 
 class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONSE):

@@ -9,7 +9,10 @@ A node is in one of four states:
 - `removed`: it is permanently out of the cluster.
 """
 
+from typing import ClassVar
+
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.placement.protocol.requests import PdQuery, PdService, require, require_non_negative
 
@@ -22,6 +25,7 @@ class GetNodePlan(PdService, Message, frozen=True, tag=Tag.GET_NODE_PLAN):
 
     node: int
     operation: str
+    permission: ClassVar[Permission] = "inspect"
 
     def check(self) -> None:
         """Raise ValueError if the node id or operation is invalid."""
@@ -70,6 +74,7 @@ class AdminNodeOperation(PdService, Message, frozen=True, tag=Tag.ADMIN_NODE_OPE
 
     node: int
     operation: str
+    permission: ClassVar[Permission] = "admin"
 
     def check(self) -> None:
         """Raise ValueError if the node id or operation is invalid."""
@@ -84,6 +89,7 @@ class GetDrainProgress(PdQuery, Message, frozen=True, tag=Tag.GET_DRAIN_PROGRESS
     """A query for what remains on a node. The reply is `DrainProgressResponse` or `Refused`."""
 
     node: int
+    permission: ClassVar[Permission] = "inspect"
 
 
 class DrainProgressResponse(Message, frozen=True, tag=Tag.DRAIN_PROGRESS_RESPONSE):

@@ -1,6 +1,9 @@
 """Messages that request a merge and record its start and end in the cluster catalog."""
 
+from typing import ClassVar
+
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.placement.protocol.requests import PdCommand, PdService
 
@@ -9,6 +12,7 @@ class AdminMerge(PdService, Message, frozen=True, tag=Tag.ADMIN_MERGE):
     """A request to merge the range that starts at `key` into its left neighbor. The reply is `Done` or `Refused`."""
 
     key: bytes
+    permission: ClassVar[Permission] = "admin"
 
 
 class BeginMerge(PdCommand, Message, frozen=True, tag=Tag.BEGIN_MERGE):

@@ -1,6 +1,9 @@
 """Core messages of the placement driver: timestamps, routes, joining, heartbeats, settings and internal commands."""
 
+from typing import ClassVar
+
 from argosy.node.base.codec import Message
+from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -31,6 +34,7 @@ class GetTimestamps(PdQuery, Message, frozen=True, tag=Tag.GET_TIMESTAMPS):
     """A query for `count` new timestamps. A node sends one for all of its waiting callers (rule O3)."""
 
     count: int
+    permission: ClassVar[Permission] = "user"
 
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
@@ -48,6 +52,7 @@ class GetRoutes(PdQuery, Message, frozen=True, tag=Tag.GET_ROUTES):
 
     key: bytes
     count: int
+    permission: ClassVar[Permission] = "user"
 
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
@@ -284,6 +289,7 @@ class SetSettings(PdCommand, Message, frozen=True, tag=Tag.SET_SETTINGS):
     """A command that replaces the cluster settings."""
 
     settings: ClusterSettings
+    permission: ClassVar[Permission] = "admin"
 
     def check(self) -> None:
         """Raise ValueError if a setting is invalid."""
@@ -297,6 +303,7 @@ class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_STALE_TIMESTA
     """A query for a read timestamp that covers every write acknowledged more than `seconds` before the query."""
 
     seconds: float
+    permission: ClassVar[Permission] = "user"
 
     def check(self) -> None:
         """Raise ValueError if the staleness is out of range."""

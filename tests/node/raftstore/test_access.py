@@ -11,7 +11,6 @@ from argosy.node.base import codec
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import DropReplica, Refused, TransferLeader
-from argosy.node.raftstore.access import CLIENT_TAGS
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -60,6 +59,7 @@ CLIENT_REQUESTS = {
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("PollWatches", "FindLeader"),
+    *("GetAccessRules", "SetAccessRules"),
 }
 NODE_REQUESTS = {
     *(
@@ -99,11 +99,11 @@ JOIN = JoinCluster(bytes(16), "127.0.0.1:1")
 
 
 def test_every_request_is_assigned_to_clients_or_to_nodes() -> None:
-    """A new request belongs in `NODE_REQUESTS`, or else in `CLIENT_REQUESTS` and in node/raftstore/access.py."""
-    assert {codec.message_tags()[tag] for tag in CLIENT_TAGS} == CLIENT_REQUESTS
+    """A new request belongs in `NODE_REQUESTS`, or else in `CLIENT_REQUESTS`, with a declared `permission`."""
     message_classes = [each for each in codec._message_classes if not each.__module__.startswith("tests")]
     requests = {each.__name__ for each in message_classes if each.kind is not None}
-    assert requests == CLIENT_REQUESTS | NODE_REQUESTS | {"ProxyRequest"}
+    assert {each.__name__ for each in message_classes if each.permission != "node"} & requests == CLIENT_REQUESTS
+    assert requests == CLIENT_REQUESTS | NODE_REQUESTS | {"ProxyRequest", "ActAs"}
 
 
 def send(message: Any) -> Coro[Any]:

@@ -7,7 +7,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, write_error
+from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, denial_error, write_error
 from argosy.txn.client.commit.outcome import resolve_unknown
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, parse_counter
 from argosy.txn.protocol.errors import (
@@ -17,6 +17,7 @@ from argosy.txn.protocol.errors import (
     BadType,
     NotACounter,
     OutcomeUnknown,
+    PermissionDenied,
     Unavailable,
     VersionMismatch,
 )
@@ -103,7 +104,10 @@ class AutocommitWriter:
         deadline = router.now() + timeout
         while True:
             try:
-                reply = yield from self._send_with_one_id(message, result, deadline, timeout)
+                try:
+                    reply = yield from self._send_with_one_id(message, result, deadline, timeout)
+                except PermissionDenied as denial:
+                    raise denial_error(denial, result.ambiguous > 0) from None
             except OutcomeUnknown as error:
                 error.ticket = Ticket(router.cluster, message.txn_id, message.key, message.created_ts).pack()
                 raise
@@ -149,7 +153,10 @@ class AutocommitWriter:
         """Return the lost reply to a write that committed, or None if an add's total cannot be read."""
         if type(message) is not Add:
             return Committed(commit_ts)
-        reply = (yield from self._router.call(message.key, ReadRequest((message.key,), commit_ts), timeout)).reply
+        try:
+            reply = (yield from self._router.call(message.key, ReadRequest((message.key,), commit_ts), timeout)).reply
+        except PermissionDenied:
+            return None
         return Added(commit_ts, int(reply.values[0] or 0)) if type(reply) is ReadResponse else None
 
     def _observe(self, reply: Any) -> None:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send, Sleep
+from argosy.node.protocol.access import Denied
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, Refused
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -33,6 +34,7 @@ from argosy.txn.protocol.errors import (
     SNAPSHOT_TOO_OLD_MESSAGE,
     Aborted,
     OutcomeUnknown,
+    PermissionDenied,
     Unavailable,
 )
 from argosy.txn.protocol.replies import (
@@ -139,7 +141,7 @@ class TxnCommitter:
     def commit(self, commit_set: CommitSet, timeout: float) -> Coro[int]:
         """Commit and return the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable."""
         deadline = self._router.now() + timeout
-        txn_id, commit_ts = self._txn_ids.next(), 0
+        txn_id, commit_ts, result = self._txn_ids.next(), 0, SendResult()
         small = len(commit_set.writes) <= ONE_PHASE_KEYS_MAX and commit_set.size <= ONE_PHASE_BYTES_MAX
         self.in_flight += 1
         try:
@@ -148,7 +150,10 @@ class TxnCommitter:
                 and len(commit_set.reads) + commit_set.scanned_rows <= REFRESH_SPAN_KEYS_MAX
                 and (yield from self._is_single_range(commit_set, deadline))
             ):
-                txn_id, commit_ts = yield from self._commit_one_phase(commit_set, txn_id, deadline)
+                try:
+                    txn_id, commit_ts = yield from self._commit_one_phase(commit_set, txn_id, deadline, result)
+                except PermissionDenied as denial:
+                    raise denial_error(denial, result.ambiguous > 0) from None
             if not commit_ts:
                 commit_ts = yield from self._commit_two_phase(commit_set, txn_id, deadline)
         except OutcomeUnknown as error:
@@ -194,10 +199,12 @@ class TxnCommitter:
             descriptor = yield from self._router.locate(first, deadline - self._router.now())
         return descriptor is not None and last < descriptor.end
 
-    def _commit_one_phase(self, commit_set: CommitSet, txn_id: bytes, deadline: float) -> Coro[tuple[bytes, int]]:
+    def _commit_one_phase(
+        self, commit_set: CommitSet, txn_id: bytes, deadline: float, result: SendResult
+    ) -> Coro[tuple[bytes, int]]:
         """Try a one-phase commit. Returns (txn_id, commit_ts), or (the id to use for two-phase commit, 0)."""
         router, first, start_ts = self._router, commit_set.writes[0][0], commit_set.start_ts
-        result, min_commit_ts, contended = SendResult(), commit_set.min_commit_ts or start_ts, False
+        min_commit_ts, contended = commit_set.min_commit_ts or start_ts, False
         reads, spans, writes = commit_set.reads, commit_set.spans, commit_set.writes
         rpc_timeout, conflict_key = write_timeout(len(writes)), first if len(writes) == 1 else None
         while True:
@@ -233,7 +240,7 @@ class TxnCommitter:
                         query = self._query_after_range_change(commit_set, txn_id, result.range_version, deadline)
                         return txn_id, (yield from query)
                     # Every attempt was definitely rejected, so it is safe to start over.
-                    result = SendResult()
+                    result.range_version, result.reason = 0, ""
                     if not (yield from self._is_single_range(commit_set, deadline)):
                         return txn_id, 0
                 case _:
@@ -361,6 +368,8 @@ class TxnCommitter:
         """Send the chunks that precede the commit request. Returns Done, or the first other reply."""
         for index, (reads, spans, writes) in enumerate(chunks):
             reply = yield Send(node, 0, 0, CommitChunk(txn_id, index, reads, spans, writes), RPC_TIMEOUT_SECONDS_MAX)
+            if type(reply) is Denied:
+                raise reply.error()
             if type(reply) is not Done:
                 return reply
         return Done()
@@ -375,13 +384,18 @@ class TxnCommitter:
             raise _abort_error(reply)
         if type(reply) is DiskFull:
             raise Unavailable(f"{reply.reason}; nothing was written")
+        if type(reply) is Denied:
+            raise reply.error()
         # A coordinator gets this long only if it has answered the probe. It may then be waiting for an intent.
         ask_coordinator = commit_set.find_conflict and liveness_timeout == OPERATION_TIMEOUT_SECONDS
         remaining = max(deadline - self._router.now(), RPC_TIMEOUT_SECONDS)
         liveness_timeout = min(liveness_timeout, max(remaining - STATUS_CHECK_SECONDS, remaining / 2))
-        status = yield from self._resolver.finalize_txn(
-            commit_set.writes[0][0], txn_id, commit_set.start_ts, liveness_timeout, remaining
-        )
+        try:
+            status = yield from self._resolver.finalize_txn(
+                commit_set.writes[0][0], txn_id, commit_set.start_ts, liveness_timeout, remaining
+            )
+        except PermissionDenied as denial:
+            raise denial_error(denial, True) from None
         if status is None:
             raise OutcomeUnknown(
                 "commit outcome unknown: the coordinator did not respond and the transaction status could not "
@@ -483,6 +497,13 @@ def write_error(result: SendResult, contended: bool, conflict_key: bytes | None)
             key,
         )
     return Unavailable(f"the range's leader did not respond in time and nothing was written; {QUORUM_HINT}")
+
+
+def denial_error(denial: PermissionDenied, is_ambiguous: bool) -> Exception:
+    """Return the error for a write whose user was refused. An earlier, unanswered attempt may have been permitted."""
+    if not is_ambiguous:
+        return denial
+    return OutcomeUnknown(f"write outcome unknown: an attempt got no response, and then: {denial}; {_CHECK_HINT}")
 
 
 def read_error(result: SendResult) -> Unavailable:

@@ -3,7 +3,14 @@
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, HistoryCollected, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import (
+    NO_TIMESTAMP_MESSAGE,
+    QUORUM_HINT,
+    HistoryCollected,
+    OutcomeUnknown,
+    PermissionDenied,
+    Unavailable,
+)
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.protocol.ticket import Ticket, unpack_ticket
 from argosy.txn.requests.read import ReadRequest
@@ -44,6 +51,6 @@ def resolve_unknown(router: Router, error: OutcomeUnknown, timeout: float) -> Co
     """Return the outcome of the write that raised `error`, or raise `error` again if it remains unknown."""
     try:
         return (yield from find_outcome(router, error.ticket, timeout))
-    except (Unavailable, HistoryCollected):
+    except (Unavailable, HistoryCollected, PermissionDenied):
         pass
     raise error

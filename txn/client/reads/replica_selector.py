@@ -6,6 +6,7 @@
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
@@ -45,6 +46,8 @@ class ReplicaSelector:
             )
             if isinstance(reply, ReadResponse | ScanResponse | CountResponse | VersionedResponse | BelowSafePoint):
                 return SendResult(reply, 0, descriptor.range_version)
+            if type(reply) is Denied:
+                raise reply.error()
             if isinstance(reply, UNAVAILABLE_REPLIES):
                 self._avoided_until[descriptor.group_id] = router.now() + AVOID_SECONDS
             elif type(reply) is EpochNotMatch:

@@ -1,0 +1,68 @@
+"""The messages of access control, and the interfaces through which a higher layer supplies the roles."""
+
+from typing import Any, Protocol
+
+from argosy.node.base.codec import Message, UInt
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import PermissionDenied
+from argosy.node.base.permissions import is_user_name
+from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.state_machine import Caller
+from argosy.node.protocol.tags import Tag
+
+
+class LeaseIdDenied(PermissionDenied):
+    """The user may have a TTL lease, but only with an id from `first_lease_id` on."""
+
+    def __init__(self, message: str, user: str, first_lease_id: int) -> None:
+        super().__init__(message, user)
+        self.first_lease_id = first_lease_id
+
+
+class Denied(Message, frozen=True, tag=Tag.DENIED):
+    """The definite reply to a request that its user may not send. `reason` names the user and what was refused.
+
+    If `first_lease_id` is not 0, the user may have TTL leases, but only with ids from that one on.
+    """
+
+    user: str
+    reason: str
+    first_lease_id: UInt = 0
+
+    def error(self) -> PermissionDenied:
+        """Return the exception for the caller."""
+        if self.first_lease_id:
+            return LeaseIdDenied(self.reason, self.user, self.first_lease_id)
+        return PermissionDenied(self.reason, self.user)
+
+
+class ActAs(ServiceRequest, Message, frozen=True, tag=Tag.ACT_AS):
+    """An encoded request that is to be checked and served as if `user` had sent it. The reply is that request's."""
+
+    user: str
+    body: bytes
+
+    def check(self) -> None:
+        """Validate the name."""
+        if not is_user_name(self.user):
+            raise ValueError("a request acts for an invalid user name")
+
+
+class Authority(Protocol):
+    """A node's copy of the users and their roles."""
+
+    def is_current(self) -> bool:
+        """Return whether the copy is recent enough to decide by."""
+        ...
+
+    def wait_until_current(self) -> Coro[bool]:
+        """Wait briefly for the copy to become current, and return whether it has."""
+        ...
+
+    def caller(self, user: str) -> Caller | None:
+        """Return the checks for a user's requests, or None if access control is off."""
+        ...
+
+    def check_lockout(self, user: str, message: Any) -> Denied | None:
+        """Refuse an admin request that would lock its own sender out. This applies even while access control is off."""
+        ...

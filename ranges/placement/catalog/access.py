@@ -1,0 +1,64 @@
+"""The part of the cluster catalog that stores the access rules."""
+
+from argosy.node.protocol.messages import Done, Refused
+from argosy.node.protocol.state_machine import Answer, ApplyResult, Wait
+from argosy.ranges.placement.metadata.format import CatalogStorage
+from argosy.ranges.placement.protocol.access import (
+    RULES_WAIT_SECONDS,
+    AccessRules,
+    AccessRulesChanged,
+    GetAccessRules,
+    SetAccessRules,
+    User,
+)
+
+CHANGED_TOKEN = ("access rules",)
+
+
+class AccessCatalog:
+    """The access rules, which mirror their stored row."""
+
+    def __init__(self, storage: CatalogStorage) -> None:
+        self._storage = storage
+        self._rules = storage.access_rules()
+
+    def read(self, query: GetAccessRules, arrived_at: float, now: float) -> Answer | Wait:
+        """Return the rules, or wait for a change if the sender has them already."""
+        if query.known_version != self._rules.version:
+            return Answer(self._rules)
+        remaining = arrived_at + RULES_WAIT_SECONDS - now
+        return Wait(CHANGED_TOKEN, None, remaining) if remaining > 0 else Answer(Done())
+
+    def apply(self, command: SetAccessRules) -> ApplyResult:
+        """Store the next version of the rules. A repeated command succeeds without a change."""
+        old, new = self._rules, command.rules
+        if new == old:
+            return ApplyResult(AccessRulesChanged(()))
+        if new.version != old.version + 1:
+            return ApplyResult(Refused("the users were changed at the same time; try again", retryable=True))
+        self._rules = new
+        self._storage.put_access_rules(new)
+        return ApplyResult(AccessRulesChanged(describe_changes(old, new)), wake_tokens=(CHANGED_TOKEN,))
+
+
+def describe_changes(old: AccessRules, new: AccessRules) -> tuple[str, ...]:
+    """Return a phrase for each difference between two versions of the rules."""
+    changes = []
+    if new.enabled != old.enabled:
+        changes.append(f"{'enabled' if new.enabled else 'disabled'} access control")
+    previous = {user.name: user for user in old.users}
+    for user in new.users:
+        before = previous.pop(user.name, None)
+        if before is None:
+            changes.append(f"added user {user.name}")
+        if before != user:
+            changes += _user_changes(before or User(user.name, user.number), user)
+    return (*changes, *[f"removed user {name}" for name in previous])
+
+
+def _user_changes(old: User, new: User) -> list[str]:
+    changes = [f"granted {grant} to {new.name}" for grant in new.grants if grant not in old.grants]
+    changes += [f"revoked {grant} from {new.name}" for grant in old.grants if grant not in new.grants]
+    if new.verifier != old.verifier:
+        changes.append(f"{'set' if new.verifier else 'removed'} the password of {new.name}")
+    return changes

@@ -1,0 +1,127 @@
+"""The access rules, which hold the users and their roles, and the requests that read and replace them."""
+
+import re
+from typing import ClassVar, Final, Literal
+
+from argosy.node.base.codec import Message, UInt, encode
+from argosy.node.base.permissions import USER_NAME_RULE, Permission, is_user_name
+from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.keys import format_key
+from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
+
+USERS_MAX: Final = 1_000
+USER_NUMBER_MAX: Final = (1 << 15) - 1
+GRANTS_PER_USER_MAX: Final = 100
+PREFIX_BYTES_MAX: Final = 200
+RULES_BYTES_MAX: Final = 512 << 10
+RULES_WAIT_SECONDS: Final = 0.5  # how long `GetAccessRules` waits for a change
+_SALT: Final = r"(?:[A-Za-z0-9+/]{4}){1,21}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
+_KEY: Final = r"[A-Za-z0-9+/]{43}="
+_VERIFIER: Final = r"SCRAM-SHA-256\$[1-9][0-9]{0,5}:" + _SALT + r"\$" + _KEY + ":" + _KEY
+
+
+class Grant(Message, frozen=True, tag=Tag.GRANT):
+    """A role, and the data to which it applies: everything, the keys with `prefix`, or SQL."""
+
+    role: Literal["admin", "write", "read"]
+    scope: Literal["all", "prefix", "sql"] = "all"
+    prefix: bytes = b""
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(self.role != "admin" or self.scope == "all", "the admin role cannot be limited to a prefix or to SQL")
+        require(self.scope == "prefix" or not self.prefix, "only a role that is limited to a prefix can have one")
+        require(len(self.prefix) <= PREFIX_BYTES_MAX, f"a prefix can have at most {PREFIX_BYTES_MAX} bytes")
+
+    def __str__(self) -> str:
+        if self.scope == "prefix":
+            return f"{self.role} on prefix '{format_key(self.prefix)}'"
+        return f"{self.role} on SQL" if self.scope == "sql" else self.role
+
+
+ADMIN: Final = Grant("admin")
+
+
+class User(Message, frozen=True, tag=Tag.USER):
+    """A user. `number` is part of the ids of its TTL leases. `verifier` is empty if the user has no password."""
+
+    name: str
+    number: int
+    grants: tuple[Grant, ...] = ()
+    verifier: str = ""
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(is_user_name(self.name), f"a user name must have {USER_NAME_RULE}")
+        require(0 < self.number <= USER_NUMBER_MAX, "a user has an invalid number")
+        require(len(self.grants) <= GRANTS_PER_USER_MAX, f"a user can have at most {GRANTS_PER_USER_MAX} roles")
+        require(not self.verifier or bool(re.fullmatch(_VERIFIER, self.verifier)), "a user has an invalid verifier")
+        for grant in self.grants:
+            grant.check()
+
+    @property
+    def is_admin(self) -> bool:
+        """Whether the user has the admin role."""
+        return ADMIN in self.grants
+
+
+class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
+    """All users in name order, and whether nodes enforce their roles.
+
+    `version` counts the changes. `last_number` is the number of the newest user, who may have been removed since.
+    """
+
+    version: UInt = 0
+    enabled: bool = False
+    users: tuple[User, ...] = ()
+    last_number: UInt = 0
+
+    def check(self) -> None:
+        """Validate the fields, and that the cluster is never left without an admin."""
+        require(len(self.users) <= USERS_MAX, f"a cluster can have at most {USERS_MAX} users")
+        require(len(encode(self)) <= RULES_BYTES_MAX, f"users and roles can take at most {RULES_BYTES_MAX} bytes")
+        names, numbers = [user.name for user in self.users], {user.number for user in self.users}
+        require(names == sorted(set(names)) and len(numbers) == len(names), "users must be distinct and in name order")
+        require(
+            not self.enabled or any(user.is_admin for user in self.users),
+            "access control needs an admin while it is enabled; grant the admin role to another user first",
+        )
+        for user in self.users:
+            user.check()
+
+    def find(self, name: str) -> User | None:
+        """Return the user with this name, or None."""
+        return next((user for user in self.users if user.name == name), None)
+
+
+class GetAccessRules(PdQuery, Message, frozen=True, tag=Tag.GET_ACCESS_RULES):
+    """A query for the `AccessRules`. While they have `known_version`, it waits briefly, and is then answered `Done`."""
+
+    known_version: int = -1
+    permission: ClassVar[Permission] = "inspect"
+
+
+class SetAccessRules(PdCommand, Message, frozen=True, tag=Tag.SET_ACCESS_RULES):
+    """A command that stores `rules` if their version is the next one. Concurrent changes thus never mix.
+
+    Replies: AccessRulesChanged, or a retryable Refused if another change came first.
+    """
+
+    rules: AccessRules
+    permission: ClassVar[Permission] = "admin"
+
+    def check(self) -> None:
+        """Validate the rules."""
+        self.rules.check()
+
+    def __str__(self) -> str:
+        return "change access rules"  # The audit log must not get the verifiers.
+
+
+class AccessRulesChanged(Message, frozen=True, tag=Tag.ACCESS_RULES_CHANGED):
+    """The rules are stored. `changes` describes how they differ from the previous ones, for the audit log."""
+
+    changes: tuple[str, ...]
+
+    def __str__(self) -> str:
+        return "; ".join(self.changes) or "no change"

@@ -1,0 +1,12 @@
+"""Access control: what users may do, and how their roles are changed. `docs/access-control.md` states the rules.
+
+The placement driver stores the users (`ranges/placement/protocol/access.py`). A node identifies each request's user in
+`node/raftstore/access.py`, which then asks this package.
+
+- `authority`: a node's decisions on requests, and its filter of replies.
+- `rights`: the spans of range keys that a user's roles cover.
+- `follower`: a copy of the rules that follows their changes, and knows when it is too old.
+- `acting`: requests on behalf of a user, for the holder of a node certificate.
+- `editing`: reading and changing the rules.
+- `passwords`: SCRAM-SHA-256 verifiers.
+"""

@@ -1,0 +1,152 @@
+"""A node's decisions on the requests of users, and its filter of the replies to them."""
+
+from hashlib import blake2b
+from typing import Any, Final
+
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.permissions import KeyAccess
+from argosy.node.protocol.access import Denied
+from argosy.node.protocol.messages import NotLeader
+from argosy.node.raftstore.audit import AuditLog
+from argosy.ranges.base.config import TXN_ID_BYTES
+from argosy.ranges.base.messages import Intent
+from argosy.ranges.placement.protocol.access import SetAccessRules
+from argosy.txn.access.follower import RulesFollower
+from argosy.txn.access.rights import Rights
+from argosy.txn.leases.requests import GrantLease
+from argosy.txn.protocol.commit_request import ConflictKeyResponse
+from argosy.txn.protocol.replies import Locked, TxnStatusResponse
+from argosy.txn.watch.messages import ChangesResponse, PollResponse
+
+WAIT_SECONDS: Final = 0.5  # how long a request waits for current rules; below the timeout of one attempt
+_FILTERED_REPLIES: Final = frozenset((Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse))
+
+
+class NodeAuthority:
+    """The `Authority` of a node (node/protocol/access.py). Its owner runs `follower`."""
+
+    def __init__(self, follower: RulesFollower, audit: AuditLog) -> None:
+        self.follower = follower
+        self.audit = audit
+        self._rules = follower.rules
+        self._rights: dict[str, Rights] = {}  # those of the users of `_rules` that have sent requests
+
+    def is_current(self) -> bool:
+        """Return whether the rules are recent enough to decide by."""
+        return self.follower.is_current()
+
+    def wait_until_current(self) -> Coro[bool]:
+        """Wait briefly for current rules, and return whether they have arrived."""
+        return self.follower.wait_until_current(WAIT_SECONDS)
+
+    def caller(self, user: str) -> "UserCaller | None":
+        """Return the checks for a user's requests, or None if access control is off."""
+        return UserCaller(self, user) if self.follower.rules.enabled else None
+
+    def rights(self, name: str) -> Rights | None:
+        """Return a user's present rights, or None if there is no such user."""
+        if self._rules is not self.follower.rules:
+            self._rules, self._rights = self.follower.rules, {}
+        rights = self._rights.get(name)
+        if rights is None and (user := self._rules.find(name)) is not None:
+            rights = self._rights[name] = Rights(user)
+        return rights
+
+    def check_lockout(self, user: str, message: Any) -> Denied | None:
+        """Refuse rules under which their sender is no admin. Every change thus leaves an admin that can connect."""
+        if type(message) is not SetAccessRules or not message.rules.enabled:
+            return None
+        sender = message.rules.find(user)
+        if sender is not None and sender.is_admin:
+            return None
+        return self.deny(
+            user,
+            f"user {user} would have no admin role after this change, and could not undo it; connect with the "
+            "certificate of a user who stays an admin (`argosy cert client --user`)",
+        )
+
+    def deny(self, user: str, reason: str) -> Denied:
+        """Log a refusal and return its reply."""
+        self.audit.refused(user, reason)
+        return Denied(user, f"permission denied: {reason}")
+
+
+class UserCaller:
+    """The `Caller` for a user. It always applies the newest rules, because a watch's request waits for seconds."""
+
+    def __init__(self, authority: NodeAuthority, user: str) -> None:
+        self._authority = authority
+        self._user = user
+
+    def check(self, message: Any) -> Denied | None:
+        """Return the refusal of a request, or None if the user may send it."""
+        rights, permission = self._authority.rights(self._user), message.permission
+        if rights is None:
+            return self._deny_unknown()
+        if rights.is_admin or permission == "user":
+            return None
+        access = message.key_access() if permission == "keys" else None
+        if access is None:
+            return self._deny(f"send {type(message).__name__}, which needs the admin role")
+        action = rights.refused_action(access)
+        if not action:
+            return None
+        if type(message) is GrantLease:
+            if not rights.first_lease_id:
+                return self._deny("have a lease, which needs the write role")
+            # This is how a client learns the ids of its leases, so it is not logged.
+            reason = f"permission denied: user {self._user} may not choose the id of a lease; let the cluster choose it"
+            return Denied(self._user, reason, rights.first_lease_id)
+        return self._deny(action)
+
+    def filter_reply(self, reply: Any) -> Any:
+        """Remove from a reply what the user may not know.
+
+        That is every key outside its roles, and the ids of other transactions. An id lets its holder decide the
+        transaction's outcome, also for keys that it may not write.
+        """
+        kind = type(reply)
+        if kind not in _FILTERED_REPLIES or not self._authority.follower.rules.enabled:
+            return reply
+        if kind is PollResponse and not self._authority.is_current():
+            return NotLeader(0, 0)
+        rights = self._authority.rights(self._user)
+        if rights is None:
+            return self._deny_unknown()
+        if rights.is_admin:
+            return reply
+        if kind is PollResponse:
+            answers = [(request_id, self._filter_changes(rights, answer)) for request_id, answer in reply.answers]
+            return reply.replace(answers=tuple(answers))
+        if kind is Locked:
+            return Locked(_anonymous(reply.intent))
+        if kind is ConflictKeyResponse:
+            return reply if reply.key is None or rights.readable.has_key(reply.key) else ConflictKeyResponse(None)
+        if reply.intent is not None and not all(map(rights.readable.has_key, reply.intent.write_keys)):
+            return self._deny("look up a transaction that writes keys outside its roles")
+        return reply
+
+    def _filter_changes(self, rights: Rights, answer: Any) -> Any:
+        if type(answer) is not ChangesResponse:
+            return answer
+        if action := rights.refused_action(KeyAccess(spans=((answer.start, answer.end),))):
+            return self._deny(action)
+        changes = [(ts, key, value, old, _alias(txn_id)) for ts, key, value, old, txn_id in answer.changes]
+        return answer.replace(changes=tuple(changes))
+
+    def _deny(self, action: str) -> Denied:
+        return self._authority.deny(self._user, f"user {self._user} may not {action}")
+
+    def _deny_unknown(self) -> Denied:
+        return self._authority.deny(
+            self._user, f"there is no user {self._user}; an admin can add it with `argosy auth user add`"
+        )
+
+
+def _alias(txn_id: bytes) -> bytes:
+    """Return an id that tells transactions apart, and reveals neither this id nor the next ones of its client."""
+    return blake2b(txn_id, digest_size=TXN_ID_BYTES).digest()
+
+
+def _anonymous(intent: Intent) -> Intent:
+    return intent.replace(txn_id=_alias(intent.txn_id), primary=intent.key, write_keys=())

@@ -1,0 +1,124 @@
+"""Reading and changing the access rules. An edit is a function from rules to rules, which may raise BadInput."""
+
+from collections.abc import Callable
+from typing import Final
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.protocol.messages import Refused
+from argosy.ranges.placement.protocol.access import (
+    USER_NUMBER_MAX,
+    AccessRules,
+    AccessRulesChanged,
+    GetAccessRules,
+    Grant,
+    SetAccessRules,
+    User,
+)
+from argosy.ranges.routing.router import Router
+from argosy.txn.protocol.errors import QUORUM_HINT, BadInput, OutcomeUnknown, PermissionDenied, Unavailable
+
+RETRY_SECONDS: Final = 0.02
+Edit = Callable[[AccessRules], AccessRules]
+
+
+def read_rules(router: Router, timeout: float) -> Coro[AccessRules]:
+    """Return the current rules. Raises PermissionDenied or Unavailable."""
+    reply = yield from router.call_pd(GetAccessRules(), timeout)
+    if not isinstance(reply, AccessRules):
+        raise Unavailable(f"the placement driver did not return the users in time; {QUORUM_HINT}")
+    return reply
+
+
+def change_rules(router: Router, edit: Edit, timeout: float) -> Coro[AccessRules]:
+    """Apply an edit to the current rules and return the result. After a concurrent change, it is applied afresh.
+
+    Raises BadInput, PermissionDenied, Unavailable or OutcomeUnknown.
+    """
+    deadline = router.now() + timeout
+    while True:
+        current = yield from read_rules(router, deadline - router.now())
+        rules = edit(current).replace(version=current.version)
+        if rules == current:
+            return current
+        rules = rules.replace(version=current.version + 1)
+        try:
+            rules.check()
+        except ValueError as error:
+            raise BadInput(str(error)) from None
+        reply = yield from router.call_pd(SetAccessRules(rules), deadline - router.now())
+        if isinstance(reply, AccessRulesChanged):
+            return rules
+        if not isinstance(reply, Refused):
+            raise OutcomeUnknown("the change was not confirmed; check with `argosy auth status` whether it was made")
+        yield Sleep(RETRY_SECONDS * (0.5 + router.rng()))
+
+
+def restore_rules(router: Router, saved: AccessRules, timeout: float) -> Coro[bool]:
+    """Replace the rules with those of a backup. Raises like `change_rules`.
+
+    Returns False if access control had to stay off, because the caller is no admin under the saved rules.
+    """
+    try:
+        yield from change_rules(router, lambda _: saved, timeout)
+    except PermissionDenied:
+        if (yield from read_rules(router, timeout)).enabled:
+            raise
+        yield from change_rules(router, lambda _: saved.replace(enabled=False), timeout)
+        return False
+    return True
+
+
+def add_user(name: str, grants: tuple[Grant, ...], verifier: str, rules: AccessRules) -> AccessRules:
+    """Add a user. It gets an unused number, so it does not inherit the leases of a removed one."""
+    if rules.find(name) is not None:
+        raise BadInput(f"user {name} already exists; change it with `argosy auth grant` or `argosy auth user password`")
+    taken, number = {user.number for user in rules.users}, rules.last_number % USER_NUMBER_MAX + 1
+    while number in taken:
+        number = number % USER_NUMBER_MAX + 1
+    return _with_user(rules, User(name, number, grants, verifier)).replace(last_number=number)
+
+
+def remove_user(name: str, rules: AccessRules) -> AccessRules:
+    """Remove a user."""
+    removed = _existing(rules, name)
+    return rules.replace(users=tuple([user for user in rules.users if user is not removed]))
+
+
+def set_verifier(name: str, verifier: str, rules: AccessRules) -> AccessRules:
+    """Replace a user's password verifier. An empty one removes the password."""
+    return _with_user(rules, _existing(rules, name).replace(verifier=verifier))
+
+
+def grant_roles(name: str, grants: tuple[Grant, ...], rules: AccessRules) -> AccessRules:
+    """Give roles to a user, unless it has them."""
+    user = _existing(rules, name)
+    return _with_user(rules, user.replace(grants=tuple(dict.fromkeys((*user.grants, *grants)))))
+
+
+def revoke_roles(name: str, grants: tuple[Grant, ...], rules: AccessRules) -> AccessRules:
+    """Take roles from a user. Each must be given exactly as it was granted, so that a typo cannot go unnoticed."""
+    user = _existing(rules, name)
+    for grant in grants:
+        if grant not in user.grants:
+            roles = ", ".join([str(each) for each in user.grants]) or "none"
+            raise BadInput(f"user {name} does not have the role {grant}; its roles are: {roles}")
+    return _with_user(rules, user.replace(grants=tuple([each for each in user.grants if each not in grants])))
+
+
+def set_enabled(enabled: bool, rules: AccessRules) -> AccessRules:
+    """Turn enforcement on or off. The users are kept."""
+    if enabled and not any(user.is_admin for user in rules.users):
+        raise BadInput("access control needs an admin; add one first with `argosy auth user add NAME --role admin`")
+    return rules.replace(enabled=enabled)
+
+
+def _existing(rules: AccessRules, name: str) -> User:
+    user = rules.find(name)
+    if user is None:
+        raise BadInput(f"there is no user {name}; `argosy auth status` lists the users")
+    return user
+
+
+def _with_user(rules: AccessRules, user: User) -> AccessRules:
+    users = {each.name: each for each in (*rules.users, user)}
+    return rules.replace(users=tuple([users[name] for name in sorted(users)]))

@@ -50,6 +50,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/transport/transport.py",
         "node/transport/sockets.py",
         "node/transport/local_socket.py",
+        "node/storage/state/export_client.py",
+        "node/storage/state/snapshot_export.py",
         "argosy/cli/dev/layout.py",
         GATEWAY,
         "argosy/api/coordination/recipes/checks.py",
@@ -88,6 +90,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "concurrent": (),
     "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "bench/*"),
     "subprocess": (
+        "node/storage/state/export_client.py",
         "node/base/child_process.py",
         "argosy/cli/dev/supervisor.py",
         "argosy/gateway/process/supervisor.py",

@@ -10,6 +10,7 @@ kind and version).
 - `writer_client`: the pipe to the writer process, which resends frames after a crash.
 - `writer_process`: the child process that commits to LMDB.
 - `snapshot_export`: copies a span into chunks for a Raft snapshot.
+- `export_client`: the socket to the child process that does so for large spans.
 - `format`: the LMDB trees and the encoding of a row.
 - `digests`: the per-segment digests that reveal missing rows.
 - `verify`: checks stored rows against their checksums and digests.

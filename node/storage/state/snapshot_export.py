@@ -9,7 +9,9 @@ its digest. LMDB trusts its pages, though, so a child that finds anything wrong 
 with the strict parser (node/storage/disk/lmdb_btree.py). Only that one decides that the store is corrupt.
 """
 
+import gc
 import os
+import socket
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
@@ -18,12 +20,13 @@ from pathlib import Path
 from typing import IO, overload
 from zlib import crc32
 
-from argosy.node.base.child_process import exit_with_parent, private_descriptor, private_pipe, start_child
+from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.config import SNAPSHOT_CHUNK_BYTES
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.state.digests import DigestingRowWriter
+from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     LMDB_READ_ERRORS,
@@ -38,7 +41,7 @@ from argosy.node.storage.state.writer_process import encode_chunk
 EXPORT_ATTEMPTS_MAX = 3  # The child may be killed when memory is short.
 DISK_FULL_STATUS = 3  # The exit status of a child that hit a full disk.
 CORRUPT_STATUS = 4
-STRICT, FAST = "strict", "fast"  # How a child reads the rows.
+JOB_BYTES_MAX = 4096
 FOOTER_BYTES = 8  # The length and checksum of the footer, at the very end of the file.
 ROW_OVERHEAD_BYTES = 16
 INLINE_EXPORT_BYTES_MAX = 64 * 1024  # Exporting this much takes about 1 ms, and starting a child takes about 100 ms.
@@ -83,35 +86,30 @@ EMPTY_EXPORT: tuple[int, bytes, Sequence[bytes]] = (0, b"", ())
 
 
 class SnapshotExport:
-    """An export in a child process. Call `start`, and then `poll` whenever `fileno` is readable."""
+    """An export in the child process. Call `start`, and then `poll` whenever `fileno` is readable."""
 
-    def __init__(self, path: Path, export_id: int, group_id: int, first: bytes, last: bytes) -> None:
+    def __init__(
+        self, client: ExportClient, path: Path, export_id: int, group_id: int, first: bytes, last: bytes
+    ) -> None:
         self.export_id = export_id
+        self._client = client
         self._path = path
-        self._arguments = [str(path), str(os.getpid()), str(group_id), first.hex(), last.hex()]
+        self._job = group_id, first, last
         self._attempts = 0
 
     def start(self) -> None:
-        """Start the child. Raises `OSError`."""
+        """Hand the export to the child. Raises `OSError`."""
         self._attempts += 1
         self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115  # `ChunkFile` closes it.
-        output = private_descriptor(os.dup(self._file.fileno()))
-        self._exit_fd, exit_fd = private_pipe()
-        arguments = (*self._arguments, str(output), FAST if self._attempts == 1 else STRICT)
         try:
-            self._child = start_child("argosy.node.storage.state.snapshot_export", arguments, (exit_fd, output))
+            self._client.submit(encode_plain((*self._job, self._attempts > 1)), self._file.fileno())
         except OSError:
             self._file.close()
-            os.close(self._exit_fd)
             raise
-        finally:
-            os.close(exit_fd)
-            os.close(output)
-        os.set_blocking(self._exit_fd, False)
 
     def fileno(self) -> int:
-        """Return a descriptor that becomes readable when the child exits."""
-        return self._exit_fd
+        """Return a descriptor that becomes readable when the child has finished or failed."""
+        return self._client.fileno()
 
     def poll(self) -> tuple[int, bytes, Sequence[bytes]] | None:
         """Return (durable applied index, replica state, chunks) if the child has finished, and None otherwise.
@@ -119,16 +117,12 @@ class SnapshotExport:
         A killed child is restarted. The replica state is empty if the export ran out of disk space or memory. Raises
         `DiskError` if the child failed, and `OSError` if it could not be restarted.
         """
-        try:
-            os.read(self._exit_fd, 1)
-        except BlockingIOError:
+        status = self._client.poll()
+        if status is None:
             return None
-        self._child.wait()
-        os.close(self._exit_fd)
-        if self._child.returncode == 0:
+        if status == 0:
             return self._read_result()
         self._file.close()
-        status = self._child.returncode
         if status == DISK_FULL_STATUS or (status < 0 and self._attempts == EXPORT_ATTEMPTS_MAX):
             return EMPTY_EXPORT
         if status == CORRUPT_STATUS and self._attempts > 1:
@@ -151,11 +145,9 @@ class SnapshotExport:
         return index, replica_state, ChunkFile(self._file, sizes)
 
     def cancel(self) -> None:
-        """Kill the child if it was started, and discard its file."""
+        """Kill the child if this export was started, and discard its file."""
         if self._attempts:
-            self._child.kill()
-            self._child.wait()
-            os.close(self._exit_fd)
+            self._client.close()
             self._file.close()
 
 
@@ -221,20 +213,32 @@ def _encode_chunks(rows: Iterable[tuple[bytes, bytes]], chunk_bytes: int) -> Ite
         yield encode_chunk(bytes(lengths), keys, values)
 
 
-def main(arguments: Sequence[str]) -> int:
-    """Write an export, and return the exit status.
-
-    The arguments are the state store's path, the node's process id, the group id, the span's start and end in
-    hexadecimal, the descriptor of the output file, and FAST or STRICT.
-    """
-    path, parent, group_id, first, last, output, mode = arguments
-    write = write_fast_export if mode == FAST else write_export
-    exit_with_parent(int(parent))
-    try:
+def _serve(path: str, control: socket.socket) -> None:
+    """Execute jobs until the node closes the socket. A job is (group id, start, end, whether to read strictly)."""
+    while True:
+        job, descriptors, _, _ = socket.recv_fds(control, JOB_BYTES_MAX, 1)
+        if not job:
+            return
+        group_id, first, last, is_strict = decode_plain(job)
         trees = StateTrees(path, readonly=True)
-        with open(int(output), "wb") as file:
-            write(trees, int(group_id), bytes.fromhex(first), bytes.fromhex(last), file)
+        with open(descriptors[0], "wb") as file:
+            (write_export if is_strict else write_fast_export)(trees, group_id, first, last, file)
         trees.environment.close()
+        control.sendall(b"\x01")
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Write exports, and return the exit status.
+
+    The arguments are the state store's path, the node's process id, and the descriptor of the socket.
+    """
+    path, parent, control = arguments
+    exit_with_parent(int(parent))
+    gc.disable()  # This process creates no reference cycles, but many rows.
+    try:
+        _serve(path, socket.socket(fileno=int(control)))
+    except ConnectionError:
+        return 1  # The node has exited.
     except CorruptionError:
         os._exit(CORRUPT_STATUS)  # The node finds the details when it inspects the store.
     except (DiskError, OSError) as error:

@@ -22,6 +22,7 @@ from argosy.node.protocol.events import DigestComputed, DiskFailed, SnapshotExpo
 from argosy.node.storage.disk.lmdb_environment import measure_usage
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
 from argosy.node.storage.disk.suspect_marker import mark_suspect
+from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import StateTrees, corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
 from argosy.node.storage.state.reader import CORRUPTION_ERRORS, StateReader
@@ -74,6 +75,7 @@ class StateStore(StateReader):
         # The sequence of each outstanding commit and the event to report for it. None stands for a memtable flush.
         self._pending_commits: deque[tuple[int, StateFlushed | SnapshotRestored | None]] = deque()
         self._exports: deque[SnapshotExport] = deque()  # Only the first export is running.
+        self._export_client = ExportClient(self._path)
         try:
             make_directory(self._path)
             self._writer = writer_class(self._path)
@@ -207,6 +209,8 @@ class StateStore(StateReader):
                 self._on_response(response, events)
             if self._exports:
                 self._poll_exports(events)
+            elif self._export_client.is_running:
+                self._export_client.stop_if_idle(self.space.now())
         except (NodeError, OSError) as error:
             self._fail(error, events)
         self.free_retired(RELEASE_ROWS)
@@ -367,7 +371,7 @@ class StateStore(StateReader):
         if result is not None:
             self._notify(SnapshotExported(export_id, *result))
             return
-        self._exports.append(SnapshotExport(self._path, export_id, group_id, start, end))
+        self._exports.append(SnapshotExport(self._export_client, self._path, export_id, group_id, start, end))
         if len(self._exports) == 1:
             self._start_export()
 
@@ -445,6 +449,7 @@ class StateStore(StateReader):
             for export in self._exports:
                 export.cancel()
             self._exports.clear()
+            self._export_client.close()
             self._end_read()
             if self._trees is not None:
                 self._trees.environment.close()

@@ -98,12 +98,32 @@ def test_crashes_of_idle_writers_do_not_count_toward_the_limit(state: StateStore
     assert state.wait_flushed() == [StateFlushed(((1, 2),))]
 
 
+def test_export_process_is_reused_until_it_is_idle(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(state_module, "export_inline", no_inline_export)
+    client, children = state._export_client, []
+    for index in (1, 2, 3):
+        state.put(b"k", b"%d" % index, b"v")
+        state.commit_batch(1, index, b"state")
+        state.wait_flushed()
+        state.export_snapshot(index, 1, *FULL_SPAN)
+        (exported,) = (each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported))
+        assert exported.index == index
+        children.append(client._child)
+        if index == 2:
+            client._child.kill()
+            client._child.wait()
+    assert children[0] is children[1] is not children[2]
+    client.stop_if_idle(state.space.now())
+    client.stop_if_idle(state.space.now() + 3600)
+    assert children[2].returncode is not None
+
+
 def test_killed_snapshot_export_is_restarted(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state_module, "export_inline", no_inline_export)
     apply_entry(state, 1, b"m")
     state.wait_flushed()
     state.export_snapshot(1, 1, *FULL_SPAN)
-    state._exports[0]._child.kill()
+    state._export_client._child.kill()
     (exported,) = (each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported))
     assert exported.index == 1
     assert len(exported.chunks) == 1

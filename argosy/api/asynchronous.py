@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
-from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span, chunk_rows
+from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
@@ -380,13 +380,18 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods):
     ) -> int:
         """Bulk-load (key, value) pairs and return the number of rows written. Rows in key order load fastest.
 
+        Others are sorted through a temporary file, so they are not written in the order given.
+
         The load is not atomic, but every row is durable when the call returns. `rows` is consumed in chunks, and
         `progress` is called after each chunk with the number of rows written so far. If a key is repeated, its last
         value wins. After an exception some rows may have been written; loading the same rows again is safe.
         """
+        from argosy.api.bulk_sort import sorted_chunks
+
         written = 0
-        for chunk in chunk_rows(rows):
-            written += await self._runner.run(self._core.bulk_load(chunk))
-            if progress is not None:
-                progress(written)
+        with sorted_chunks(rows) as chunks:
+            for chunk in chunks:
+                written += chunk.superseded + await self._runner.run(self._core.bulk_load(chunk.rows))
+                if progress is not None:
+                    progress(written)
         return written

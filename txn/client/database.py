@@ -331,15 +331,18 @@ class KvDatabase:
 
     def _write_batch(self, rows: dict[bytes, bytes]) -> Coro[None]:
         """Write the rows in one blind transaction per range."""
+        descriptor = self.router.range_cache.find(self.keyspace.range_key(min(rows)))
+        if descriptor is not None and self.keyspace.range_key(max(rows)) < descriptor.end:
+            yield from self.run(partial(_put_all, rows))
+            return
         keys = [self.keyspace.range_key(key) for key in sorted(rows)]
         groups = yield from self.router.batch_by_range(keys, bytes, len, BULK_BATCH_BYTES)
         for group in groups:
-            yield from self.run(partial(_put_all, [(key[1:], rows[key[1:]]) for key in group]))
+            yield from self.run(partial(_put_all, {key[1:]: rows[key[1:]] for key in group}))
 
 
-def _put_all(rows: Iterable[Row], transaction: KvTransaction) -> Coro[None]:
-    for key, value in rows:
-        transaction.put(key, value)
+def _put_all(rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]:
+    transaction.write_many(rows)
     yield from ()
 
 

@@ -329,7 +329,7 @@ def test_other_export_failure_stops_the_node(state: StateStore, monkeypatch: pyt
     monkeypatch.setattr(state_module, "export_inline", no_inline_export)
 
     def start_with_wrong_path(export: SnapshotExport) -> None:
-        export._arguments[0] = "/nowhere"
+        export._client._path = Path("/nowhere")
         start(export)
 
     monkeypatch.setattr(SnapshotExport, "start", start_with_wrong_path)

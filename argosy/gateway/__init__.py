@@ -6,6 +6,7 @@ gateway.
 
     process/   the table of protocols, the node's side of the child process, and the child's program
     http/      `--http`: health checks, metrics and the console
+    access/    password logins, and operations with the rights of a user
     base/      what every protocol gets: the configuration, the connection to the cluster, and an HTTP server
 
 To add a protocol, write a package with `async def serve(gateway, listener)`, and list it in `process/protocols.py`.

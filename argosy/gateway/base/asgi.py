@@ -21,11 +21,16 @@ TEXT = "text/plain; charset=utf-8"
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A GET or HEAD request. Header names are in lower case."""
+    """A GET or HEAD request. Header names are in lower case.
+
+    `host` is the peer's address. `user` is set after a login (argosy/gateway/access/basic.py).
+    """
 
     path: str
     query: Mapping[str, str]
     headers: Mapping[str, str]
+    host: str = ""
+    user: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +62,8 @@ def route(handlers: Mapping[str, Handler]) -> Application:
         else:
             headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
             query = dict(parse_qsl(scope["query_string"].decode("latin-1")))
-            response = await handler(Request(scope["path"], query, headers))
+            host = (scope.get("client") or ("",))[0]
+            response = await handler(Request(scope["path"], query, headers, host))
         await send_response(send, response)
 
     return application

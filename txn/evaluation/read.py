@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
-from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, version_suffix
+from argosy.ranges.base.keys import ESCAPED_ZERO, decode_key, encode_key, version_suffix
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import VERSION_VALUE, decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -60,29 +60,30 @@ def scan_span(
     machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, reverse: bool
 ) -> ScanResult:
     """Scan a span at `read_ts` until it ends, a reply limit is reached, or an intent blocks it (rules R3, R4)."""
-    limit = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
+    rows_left = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
     bytes_left = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
-    mvcc, result, previous_prefix, keys_scanned = machine.mvcc, ScanResult([]), b"", 0
-    read_suffix = version_suffix(read_ts)
-    for keys_scanned, (prefix, suffix, row) in enumerate(mvcc.scan_keys(encode_key(first), encode_key(last), reverse)):
-        if keys_scanned and (len(result.rows) >= limit or bytes_left <= 0 or keys_scanned >= SCAN_KEYS_VISITED_MAX):
-            result.resume_key = decode_key(previous_prefix) if reverse else decode_key(prefix)
-            break
-        previous_prefix = prefix
-        key = decode_key(prefix)
-        if suffix[0] == VERSION_KIND and suffix >= read_suffix:
-            # The key's first row is the visible version.
-            intent, value = None, None if row[0] else row[VERSION_VALUE]
+    rows: list[tuple[bytes, bytes]] = []
+    mvcc, read_suffix, key, keys_scanned = machine.mvcc, version_suffix(read_ts), b"", 0
+    for prefix, suffix, row in mvcc.scan_keys(encode_key(first), encode_key(last), reverse):
+        keys_scanned += 1
+        if not rows_left or bytes_left <= 0 or keys_scanned > SCAN_KEYS_VISITED_MAX:
+            return ScanResult(rows, None, key if reverse else decode_key(prefix), keys_scanned)
+        key = prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined because every row passes here
+        # Versions sort after all other rows, so this holds if the key's first row is the visible version.
+        if suffix >= read_suffix:
+            if row[0]:
+                continue
+            value = row[VERSION_VALUE]
         else:
-            intent, value = mvcc.get(prefix, read_ts)
-        if intent is not None:
-            result.intent = decode_intent(key, intent)
-            # The timestamp cache must cover the intent's key, so that a newer intent cannot take its place (R2 before
-            # R3).
-            result.resume_key = key if reverse else key + b"\x00"
-            break
-        if value is not None:
-            result.rows.append((key, value))
-            bytes_left -= len(key) + len(value)
-    result.keys_scanned = keys_scanned + 1
-    return result
+            intent, visible = mvcc.get(prefix, read_ts)
+            if intent is not None:
+                # The timestamp cache must cover the intent's key, so that a newer intent cannot take its place (R2
+                # before R3).
+                return ScanResult(rows, decode_intent(key, intent), key if reverse else key + b"\x00", keys_scanned)
+            if visible is None:
+                continue
+            value = visible
+        rows.append((key, value))
+        rows_left -= 1
+        bytes_left -= len(key) + len(value)
+    return ScanResult(rows, None, None, keys_scanned or 1)

@@ -189,6 +189,23 @@ class MemtableStack:
         """Return the number of rows in the active memtable."""
         return len(self._active.rows)
 
+    def only_row(self, prefix: bytes) -> tuple[bytes, bytes, bytes] | None:
+        """Return the (prefix, suffix, value) of a prefix's only row in all memtables, which a scan need not merge.
+
+        Returns None if there are several rows, or a deletion.
+        """
+        found: tuple[bytes, bytes, bytes] | None = None
+        for memtable in self._memtables:
+            suffix = memtable.suffixes.get(prefix)
+            if suffix is not None:
+                if found is not None or not isinstance(suffix, bytes):
+                    return None
+                value = memtable.rows[prefix + suffix]
+                if value is None:
+                    return None
+                found = prefix, suffix, value
+        return found
+
     def merge_rows(
         self, prefix: bytes, start: bytes, below: Iterator[tuple[bytes, bytes]]
     ) -> Iterator[tuple[bytes, bytes]]:

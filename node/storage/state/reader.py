@@ -16,6 +16,7 @@ from argosy.node.base.spans import Span, SpanSet
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.format import (
+    CHECKSUM_BYTES,
     CRC_RESIDUE,
     LMDB_READ_ERRORS,
     StateTrees,
@@ -246,18 +247,26 @@ class StateReader(MemtableStack):
 
         Prefixes descend if `reverse` is set. The suffixes of one prefix always ascend.
         """
-        return self._scan_reverse(start, end) if reverse else self._scan_forward(start, end)
+        if reverse:
+            return self._scan_reverse(start, end)
+        disk, prefixes = self._scan_disk_forward(start, end), self.prefixes(start, end)
+        first = next(prefixes, None)
+        return disk if first is None else self._merge_forward(disk, chain((first,), prefixes))
 
-    def _scan_forward(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
-        disk = self._scan_disk_forward(first, last)
+    def _merge_forward(
+        self, disk: Iterator[tuple[bytes, bytes, bytes]], prefixes: Iterator[bytes]
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
         row = next(disk, None)
-        for prefix in self.prefixes(first, last):
+        for prefix in prefixes:
             while row is not None and row[0] < prefix:
                 yield row
                 row = next(disk, None)
             below: Iterator[tuple[bytes, bytes]] = iter(())
             if row is not None and row[0] == prefix:
                 below = self._disk_rows(prefix, b"")
+            elif (only := self.only_row(prefix)) is not None:
+                yield only
+                continue
             for suffix, value in self.merge_rows(prefix, b"", below):
                 yield prefix, suffix, value
             while row is not None and row[0] == prefix:
@@ -274,13 +283,14 @@ class StateReader(MemtableStack):
             if self._seek(cursor, first) is not None:
                 bound = min(last, self._ensure_verified(first, first)[1])
                 for key, stored in cursor.iternext():
-                    value = decode_row(key, stored, self._path)
+                    if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
+                        raise checksum_error(self._path, key)
                     if key >= bound:
                         bound = min(last, self._ensure_verified(first, min(key, last))[1])
                         if key >= last:
                             return
                     size = len(key) - stored[0]
-                    yield key[:size], key[size:], value
+                    yield key[:size], key[size:], stored[1:-CHECKSUM_BYTES]
             self._ensure_verified(first, last)
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
@@ -290,16 +300,21 @@ class StateReader(MemtableStack):
         disk_item = next(disk, None)
         for prefix in self.prefixes_descending(first, last):
             while disk_item is not None and disk_item[0] > prefix:
-                yield from ((disk_item[0], suffix, value) for suffix, value in disk_item[1])
+                for suffix, value in disk_item[1]:
+                    yield disk_item[0], suffix, value
                 disk_item = next(disk, None)
             below: Iterator[tuple[bytes, bytes]] = iter(())
             if disk_item is not None and disk_item[0] == prefix:
                 below = disk_item[1]
                 disk_item = next(disk, None)
+            elif (only := self.only_row(prefix)) is not None:
+                yield only
+                continue
             for suffix, value in self.merge_rows(prefix, b"", below):
                 yield prefix, suffix, value
         while disk_item is not None:
-            yield from ((disk_item[0], suffix, value) for suffix, value in disk_item[1])
+            for suffix, value in disk_item[1]:
+                yield disk_item[0], suffix, value
             disk_item = next(disk, None)
 
     def _scan_disk_reverse(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, Iterator[tuple[bytes, bytes]]]]:

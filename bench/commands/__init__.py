@@ -14,6 +14,7 @@ FAMILIES = (
     "key_value",
     "scaling",
     "resilience",
+    "contention",
     "bulk",
     "embedded",
     "sql",

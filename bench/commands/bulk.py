@@ -1,4 +1,4 @@
-"""Commands that measure bulk work: loading rows, and replacing a dead node."""
+"""Commands that measure bulk work: loading rows, scanning them, and replacing a dead node."""
 
 from typing import Any
 
@@ -45,3 +45,18 @@ def repair(**options: Any) -> None:
     throughout, and the slowest such pair is reported.
     """
     _run("repair", **options)
+
+
+@click.command(short_help="Measure a full scan over several ranges.")
+@click.option("--rows", default=1_000_000, type=click.IntRange(256), help="Scan this many rows.")
+@click.option("--value-bytes", default=100, type=click.IntRange(0, VALUE_BYTES_MAX), help="Make each value this long.")
+@click.option("--ranges", default=16, type=click.IntRange(1, 256), help="Divide the rows among this many ranges.")
+@click.option("--reverse", is_flag=True, help="Scan in descending order.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many scans.")
+@click.option("--baseline", metavar="PYTHON", help="Also measure the release installed for this interpreter.")
+@json_option
+def scan(runs: int, baseline: str | None, as_json: bool, **shape: Any) -> None:
+    """Measure the rows per second of one `db.scan` over three nodes, and the CPU time of all processes per row."""
+    from argosy.bench.scenarios.bulk.scan import ScanParams, run
+
+    run_and_print(as_json, lambda progress: run(ScanParams(**shape), runs, baseline, progress))

@@ -4,7 +4,8 @@
 - `ycsb`: the YCSB workloads A to F.
 - `bank`: transactions over two ranges, optionally compared with etcd.
 - `coordination`: watches, compare-and-set, locks and leases, optionally compared with etcd.
-- `bulk`: bulk loading and repair, optionally compared with another release.
+- `contention`: many clients that increment one counter.
+- `bulk`: bulk loading, scans and repair, optionally compared with another release.
 - `idle`: the CPU and memory cost of idle ranges.
 - `local`: the benchmarks that need no multi-node cluster.
 - `scaling`: throughput and cost by cluster size.

@@ -1,4 +1,4 @@
-"""The client of the load and repair benchmarks, which runs as a script under the measured release.
+"""The client of the load, scan and repair benchmarks, which runs as a script under the measured release.
 
 It imports nothing of Argosy but the public API and the command line, which every release has.
 """
@@ -78,6 +78,33 @@ def load(address: str, rows: int, value_bytes: int, order: str) -> dict[str, flo
     return result
 
 
+def split(address: str, rows: int, ranges: int) -> None:
+    """Create ranges that divide the sorted rows evenly, and that neither split nor merge."""
+    fixed = ("--split-bytes", "0", "--split-load", "0", "--merge-bytes", "0")
+    wait_until("the new settings", lambda: admin(address, "rules", *fixed))
+    keys = sorted({f"{number * rows // ranges:016x}" for number in range(1, ranges)})
+
+    def has_all_ranges() -> bool:
+        for key in keys:
+            admin(address, "split", key)  # A range refuses for a while after it has been split.
+        return len(admin(address, "ranges") or ()) > len(keys)
+
+    wait_until(f"{ranges} ranges", has_all_ranges)
+
+
+def scan(address: str, rows: int, reverse: bool) -> dict[str, float]:
+    """Scan all rows, and check their number and order. Returns the wall time and the client's CPU time."""
+    with argosy.connect(address) as db:
+        started, cpu_started = time.monotonic(), time.process_time()
+        count, previous = 0, b"\xff" if reverse else b""
+        for key, _ in db.scan(reverse=reverse):
+            count, previous = count + ((key < previous) is reverse), key
+        result = {"seconds": time.monotonic() - started, "cpu_seconds": time.process_time() - cpu_started}
+    if count != rows:
+        sys.exit(f"the scan returned {count} of {rows} rows in order")
+    return result
+
+
 def wait_dead(address: str) -> None:
     """Wait until the cluster counts the killed node as dead."""
     wait_until("the new setting", lambda: admin(address, "rules", "--dead-seconds", DEAD_SECONDS))
@@ -107,6 +134,8 @@ def repair(address: str, new_node: int) -> dict[str, float]:
 
 
 if __name__ == "__main__":
-    steps: dict[str, Callable[..., object]] = {each.__name__: each for each in (wait_healthy, load, wait_dead, repair)}
+    steps: dict[str, Callable[..., object]] = {
+        each.__name__: each for each in (wait_healthy, load, split, scan, wait_dead, repair)
+    }
     parameters = json.loads(sys.argv[1])
     print(json.dumps(steps[parameters.pop("step")](**parameters)))

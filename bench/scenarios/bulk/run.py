@@ -39,7 +39,8 @@ class BulkParams:
 
 
 @contextmanager
-def _started_cluster(release: Release) -> Iterator[ReleaseCluster]:
+def started_cluster(release: Release) -> Iterator[ReleaseCluster]:
+    """Yield a healthy cluster of the release."""
     with ReleaseCluster(release) as cluster:
         cluster.add_node()
         cluster.run_script(CLIENT, step="wait_healthy", nodes=1)
@@ -49,22 +50,23 @@ def _started_cluster(release: Release) -> Iterator[ReleaseCluster]:
         yield cluster
 
 
-def _cpu_of_nodes(cluster: ReleaseCluster) -> float:
+def cpu_of_nodes(cluster: ReleaseCluster) -> float:
+    """Return the CPU seconds that the running nodes have used."""
     return sum(cpu_seconds(process.pid) for process in cluster.processes if process.poll() is None)
 
 
 def measure_load(release: Release, params: BulkParams, progress: ProgressFn) -> Metrics:
     """Load the rows into a new cluster. The CPU time covers the client, the nodes and their child processes."""
-    with _started_cluster(release) as cluster:
+    with started_cluster(release) as cluster:
         progress(f"{release.name}: loading {params.rows:,} rows")
-        cpu_before = _cpu_of_nodes(cluster)
+        cpu_before = cpu_of_nodes(cluster)
         result = cluster.run_script(CLIENT, step="load", **asdict(params))
-        return params.rates(result["seconds"], _cpu_of_nodes(cluster) - cpu_before + result["cpu_seconds"])
+        return params.rates(result["seconds"], cpu_of_nodes(cluster) - cpu_before + result["cpu_seconds"])
 
 
 def measure_repair(release: Release, params: BulkParams, progress: ProgressFn) -> Metrics:
     """Load the rows, kill a node, and start an empty one once the cluster counts the first as dead."""
-    with _started_cluster(release) as cluster:
+    with started_cluster(release) as cluster:
         progress(f"{release.name}: loading {params.rows:,} rows")
         cluster.run_script(CLIENT, step="load", **asdict(params))
         progress(f"{release.name}: waiting for the ranges to split")
@@ -72,10 +74,10 @@ def measure_repair(release: Release, params: BulkParams, progress: ProgressFn) -
         cluster.kill(NODES)
         cluster.run_script(CLIENT, step="wait_dead")
         progress(f"{release.name}: replacing the dead node")
-        cpu_before = _cpu_of_nodes(cluster)
+        cpu_before = cpu_of_nodes(cluster)
         cluster.add_node()
         result = cluster.run_script(CLIENT, step="repair", new_node=NODES + 1)
-        rates = params.rates(result["seconds"], _cpu_of_nodes(cluster) - cpu_before)
+        rates = params.rates(result["seconds"], cpu_of_nodes(cluster) - cpu_before)
         return rates | {"ranges": result["ranges"], "slowest_put_and_get_ms": round(1e3 * result["slowest_seconds"])}
 
 
@@ -89,9 +91,16 @@ def run(operation: str, params: BulkParams, runs: int, baseline: str | None, pro
     """Return a row of medians for each release, and their ratio if there is a baseline."""
     compared = releases(baseline)
     rounds = [[MEASURES[operation](release, params, progress) for release in compared] for _ in range(runs)]
+    return result_rows(operation, asdict(params), compared, rounds)
+
+
+def result_rows(
+    operation: str, shape: ResultRow, compared: list[Release], rounds: list[list[Metrics]]
+) -> list[ResultRow]:
+    """Return the medians of each release over the rounds, and the ratio of two releases."""
     rows: list[ResultRow] = []
     for release, results in zip(compared, zip(*rounds, strict=True), strict=True):
         per_run = {name: [each[name] for each in results] for name in results[0]}
-        row: ResultRow = {"peer": release.name, "operation": operation, "shape": {"nodes": NODES} | asdict(params)}
+        row: ResultRow = {"peer": release.name, "operation": operation, "shape": {"nodes": NODES} | shape}
         rows.append(row | {name: median(values) for name, values in per_run.items()} | {"runs": per_run})
-    return rows if baseline is None else [*rows, ratio_row(*rows)]
+    return rows if len(rows) == 1 else [*rows, ratio_row(*rows)]

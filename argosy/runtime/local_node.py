@@ -149,13 +149,12 @@ class LocalNode:
             assert directory.identity is not None, "a running node must have an identity"
             directory.write_identity(replace(directory.identity, routes=routes))
 
-        rng = random.Random(os.urandom(16)).random
         pd_members = stored.routes or ((stored.node, stored.address),)
         self.store: Store = build_store(
             self.identity,
             log_store,
             state_store,
-            rng,
+            random.Random(os.urandom(16)).random,
             settings,
             clock.now(),
             wall_time,

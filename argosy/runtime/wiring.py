@@ -87,22 +87,18 @@ def build_store(
     is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns
     the total time for which the node's driver has been busy.
     """
-    range_cache = _initial_range_cache(identity, pd_members)
-    router = Router(range_cache, rng, lambda: store.now)
-    router.cluster = identity.cluster
+    router = _node_router(identity, pd_members, rng, lambda: store.now)
+    range_cache = router.range_cache
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
-    safe_point_tracker = SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
-    leader_task = _placement_leader_task(controller, safe_point_tracker)
+    tracker = SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
     lease_keeper = LeaseKeeper(router, settings.clock_rate_error)
     resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps  # bound once, as every range stores them
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
         if group_id == PD_GROUP_ID:
-            catalog = ClusterCatalog(view, replica_state, leader_task, identity.node)
-            _set_retention(catalog, retention)
-            catalog.inherited_silence = silent_seconds
-            catalog.cluster_view.merge_idle_seconds = cold_seconds
+            catalog = ClusterCatalog(view, replica_state, _placement_leader_task(controller, tracker), identity.node)
+            _configure_catalog(catalog, retention, silent_seconds, cold_seconds)
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
             _learn_member_addresses(range_cache, catalog)
             return catalog
@@ -114,10 +110,8 @@ def build_store(
     hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)
     hooks.create_authority = lambda: _start_authority(store, router)
     store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-    update_routes = _route_updater(range_cache, pd_members, on_pd_members_changed)
-    _start_tasks(
-        store, HeartbeatSender(LocalReplicas(store, update_routes, silent_seconds), router.call_pd, busy_seconds)
-    )
+    replicas = LocalReplicas(store, _route_updater(range_cache, pd_members, on_pd_members_changed), silent_seconds)
+    _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds))
     return store
 
 
@@ -155,16 +149,24 @@ def _start_authority(store: Store, router: Router) -> Authority:
     return NodeAuthority(follower, store.access.audit)
 
 
-def _initial_range_cache(identity: NodeIdentity, pd_members: Sequence[tuple[int, str]]) -> RangeCache:
-    """Return a range cache with the addresses that a node knows at startup."""
+def _node_router(
+    identity: NodeIdentity, pd_members: Sequence[tuple[int, str]], rng: Callable[[], float], clock: Callable[[], float]
+) -> Router:
+    """Return a router with the addresses that a node knows at startup."""
     range_cache = RangeCache()
     range_cache.update_pd_nodes(pd_members)
     # This comes last, because the node's own address may have changed.
     range_cache.update_addresses([(identity.node, identity.address)])
-    return range_cache
+    router = Router(range_cache, rng, clock)
+    router.cluster = identity.cluster
+    return router
 
 
-def _set_retention(catalog: ClusterCatalog, retention: Retention) -> None:
+def _configure_catalog(
+    catalog: ClusterCatalog, retention: Retention, silent_seconds: dict[int, float], cold_seconds: float
+) -> None:
+    catalog.inherited_silence = silent_seconds
+    catalog.cluster_view.merge_idle_seconds = cold_seconds
     catalog.max_staleness_seconds = retention.max_staleness_seconds
     catalog.retention_seconds = retention.seconds
 

@@ -17,6 +17,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
 CLIENTS = 8  # These send their requests at the same instants, so that they share steps and the run is cheap.
@@ -35,7 +36,6 @@ class LoadedCluster(Simulation):
         self.slowness, self.membership.cluster_settings = slowness, NEW_CLUSTER_SETTINGS
         self.world.network.link_model = LAN
         self.rng = Random(seed)
-        self.admin_client.database.nearest = False
         self.changes = 0
         self._placements: dict[int, tuple[int, set[int]]] = {}
         self.bootstrap()
@@ -64,11 +64,11 @@ class LoadedCluster(Simulation):
 
     def start_load(self, next_key: Callable[[], bytes], write: bool = False) -> None:
         """Send gets or puts at a steady rate from now on."""
-        database = self.admin_client.database
+        database = KvDatabase(self.admin_client.client.router, timeout=10.0)  # It reads from the leaders.
 
         def client() -> Coro[None]:
             while True:
-                yield Sleep(PERIOD_SECONDS - database.context.clock() % PERIOD_SECONDS)
+                yield Sleep(PERIOD_SECONDS - (self.world.now + 0.001) % PERIOD_SECONDS + 0.001)
                 try:
                     yield from database.put(next_key(), b"v") if write else database.get(next_key())
                 except (Unavailable, OutcomeUnknown) as error:
@@ -149,7 +149,7 @@ def hot_key_among_warm_ranges(seed: int) -> None:
 
 def sequential_keys(seed: int) -> None:
     """Check that a range whose keys are visited in order is reported, and not split."""
-    cluster, numbers = LoadedCluster(seed, 3), count()
+    cluster, numbers = LoadedCluster(seed, 3, slowness=0.7 * SLOWNESS), count()
     cluster.start_load(lambda: b"k%06d" % next(numbers), write=True)
     cluster.world.run(20.0)
     cluster.require_ranges(1)

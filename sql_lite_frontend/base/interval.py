@@ -180,6 +180,8 @@ def _read_amounts(text: str, fields: str) -> Amounts | None:
             units = _ISO_UNITS[4:] if has_hours else _ISO_UNITS[5:]
             amounts += [(sign * count, unit) for count, unit in zip(counts, units, strict=False)]
         elif part["years"]:
+            if text.startswith("-", part.end("months")):  # a date
+                return None
             amounts += [(sign * Fraction(part["years"]), "year"), (sign * Fraction(part["months"]), "month")]
         else:
             implied = "day" if position < len(text) else fields.split()[-1]

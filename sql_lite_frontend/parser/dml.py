@@ -165,7 +165,7 @@ def _other_tables(query_parser: QueryParser, items: list[Any]) -> ast.Select | N
     """Convert the tables of UPDATE ... FROM or DELETE ... USING to a query, of which only the FROM clause matters."""
     if not items:
         return None
-    joins = []
+    joins: list[Any] = []
     for position, item in enumerate(items):
         own_joins = item.args.pop("joins", None) or []
         joins += [exp.Join(this=item), *own_joins] if position else own_joins

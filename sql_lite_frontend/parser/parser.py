@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from difflib import get_close_matches
 from functools import partial
 from itertools import islice, pairwise
-from typing import Any
+from typing import Any, ClassVar
 
 from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import unterminated
@@ -41,7 +41,7 @@ try:
     from sqlglot import exp, parser, tokens
     from sqlglot.dialects.dialect import Dialect
     from sqlglot.errors import ParseError, TokenError
-    from sqlglot.tokens import Token, TokenType
+    from sqlglot.tokenizer_core import Token, TokenType
 except ImportError as error:
     raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
 
@@ -64,10 +64,10 @@ class Argosy(Dialect):
     INTERSECT_BINDS_TIGHTER_THAN_UNION_AND_EXCEPT = False
 
     class Tokenizer(tokens.Tokenizer):  # noqa: D106
-        HEX_STRINGS: list[Any] = [("x'", "'"), ("X'", "'")]  # noqa: RUF012
+        HEX_STRINGS: ClassVar[list[Any]] = [("x'", "'"), ("X'", "'")]
         # sqlglot would treat everything after a command keyword as one string.
-        COMMANDS: set[TokenType] = set()  # noqa: RUF012
-        KEYWORDS: dict[str, TokenType] = {  # noqa: RUF012
+        COMMANDS: ClassVar[set[TokenType]] = set()
+        KEYWORDS: ClassVar[dict[str, TokenType]] = {
             **tokens.Tokenizer.KEYWORDS,
             **OPERATOR_TOKENS,
             "GROUPS": TokenType.ROWS,  # sqlglot would take it for the name of a window.
@@ -75,23 +75,25 @@ class Argosy(Dialect):
         }
 
     class Parser(ExpressionGrammar):  # noqa: D106
-        FUNCTIONS: dict[str, Any] = {}  # noqa: RUF012
-        FUNCTION_PARSERS: dict[str, Any] = {  # noqa: RUF012
+        FUNCTIONS: ClassVar[dict[str, Any]] = {}
+        FUNCTION_PARSERS: ClassVar[dict[str, Any]] = {
             **{name: parser.Parser.FUNCTION_PARSERS[name] for name in ("CAST", "EXTRACT")},
             **ExpressionGrammar.KEYWORD_FUNCTIONS,
             "SUBSTRING": _parse_substring,
         }
-        NO_PAREN_FUNCTIONS: dict[TokenType, Any] = {}  # noqa: RUF012
-        TERM: dict[TokenType, Any] = {  # noqa: RUF012
+        NO_PAREN_FUNCTIONS: ClassVar[dict[TokenType, Any]] = {}
+        TERM: ClassVar[dict[TokenType, Any]] = {
             token: node_type for token, node_type in parser.Parser.TERM.items() if token is not TokenType.MOD
         }
-        FACTOR: dict[TokenType, Any] = {**parser.Parser.FACTOR, TokenType.MOD: exp.Mod}  # noqa: RUF012
+        FACTOR: ClassVar[dict[TokenType, Any]] = {**parser.Parser.FACTOR, TokenType.MOD: exp.Mod}
         # ISNULL(x) must parse as a call, so that it is reported as an unknown function.
-        FUNC_TOKENS: set[TokenType] = {*parser.Parser.FUNC_TOKENS, TokenType.ISNULL}  # noqa: RUF012
-        ID_VAR_TOKENS: set[TokenType] = {*parser.Parser.ID_VAR_TOKENS, TokenType.NOTNULL}  # noqa: RUF012
-        TABLE_ALIAS_TOKENS: set[TokenType] = {*parser.Parser.TABLE_ALIAS_TOKENS, TokenType.NOTNULL} - {TokenType.LIMIT}
+        FUNC_TOKENS: ClassVar[set[TokenType]] = {*parser.Parser.FUNC_TOKENS, TokenType.ISNULL}
+        ID_VAR_TOKENS: ClassVar[set[TokenType]] = {*parser.Parser.ID_VAR_TOKENS, TokenType.NOTNULL}
+        TABLE_ALIAS_TOKENS: ClassVar[set[TokenType]] = {*parser.Parser.TABLE_ALIAS_TOKENS, TokenType.NOTNULL} - {
+            TokenType.LIMIT
+        }
         # sqlglot would read `range < 5` as the start of a parameterized type.
-        NESTED_TYPE_TOKENS: set[TokenType] = set()  # noqa: RUF012
+        NESTED_TYPE_TOKENS: ClassVar[set[TokenType]] = set()
         IS_PREDICATE_PRECEDENCE = parser.IsPredicatePrecedence.EQUALITY  # `a = b IS NULL` is `(a = b) IS NULL`.
         _backtracks = 0
 
@@ -118,7 +120,7 @@ class Argosy(Dialect):
             """Keep VALUES as it is. sqlglot would wrap it in a SELECT."""
             return values
 
-        def _parse_as_command(self, start: Token) -> Any:
+        def _parse_as_command(self, start: Token, include_trailing_comments: bool = False) -> Any:
             """Raise a syntax error where sqlglot would log a warning and accept the statement as opaque text."""
             near = self._curr or start
             raise SqlError("42601", f"unexpected {near.text[:40]!r}", near.start)

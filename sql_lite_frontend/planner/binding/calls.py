@@ -83,6 +83,11 @@ def _other_arithmetic(name: str, left: Expression, right: Expression, location: 
     """Bind an operator on dates, times, intervals or JSON, or return None if there is none for these types."""
     if name == "-" and Type.DATE in (left.type, right.type):
         left, right = (cast(each, Type.DATE, location) if _may_be_date(each) else each for each in (left, right))
+    elif name in ("+", "-") and Type.INTERVAL in (left.type, right.type):  # A text parameter is then a point in time.
+        left, right = (
+            cast(each, Type.TIMESTAMP, location) if is_text_literal(each) and not isinstance(each, Constant) else each
+            for each in (left, right)
+        )
     signatures = json_values.SUBTRACT if name == "-" and left.type is Type.JSONB else times.OPERATORS.get(name, [])
     return bind_overload(name, signatures, (left, right), location)
 

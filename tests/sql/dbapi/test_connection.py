@@ -384,5 +384,6 @@ def test_type_constructors_and_value_round_trip(connect):
     assert dbapi.TimestampFromTicks(ticks) == timestamp
     assert dbapi.DateFromTicks(ticks) == timestamp.date()
     assert dbapi.TimeFromTicks(ticks) == dbapi.Time(1, 2, 3)
-    with pytest.raises(dbapi.ProgrammingError, match="type time"):
-        connection.execute("SELECT ?", (dbapi.Time(1, 2),))
+    assert connection.execute("SELECT ?", (dbapi.Time(1, 2),)).fetchone() == (dbapi.Time(1, 2),)
+    day_before = connection.execute("SELECT ? - INTERVAL '1 day', INTERVAL '1 day' + ?", ("2024-03-01", "2024-02-28"))
+    assert day_before.fetchone() == (dbapi.Timestamp(2024, 2, 29),) * 2

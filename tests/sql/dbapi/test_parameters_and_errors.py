@@ -104,9 +104,9 @@ def test_executemany_row_iterator_may_end_the_transaction(connect, end, text):
         ("SELECT k = v FROM t", dbapi.ProgrammingError, "42804"),
         ("SELECT 1 / 0", dbapi.DataError, "22012"),
         ("SELECT 9223372036854775807 + 1", dbapi.DataError, "22003"),
-        ("INSERT INTO t VALUES (NULL, 'a')", dbapi.IntegrityError, "23502"),
+        ("INSERT INTO t VALUES (7, 'a'), (7, 'b')", dbapi.IntegrityError, "23505"),
         ("SELECT (VALUES (1), (2))", dbapi.ProgrammingError, "21000"),
-        ("ALTER TABLE t ADD COLUMN c TEXT", dbapi.NotSupportedError, "0A000"),
+        ("CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1 END", dbapi.NotSupportedError, "0A000"),
         ("SELECT " + "(" * 30 + "1" + ")" * 30, dbapi.OperationalError, "54001"),
     ],
 )

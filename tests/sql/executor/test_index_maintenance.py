@@ -132,7 +132,7 @@ def test_index_names_are_reserved_and_released(table):
         "DROP TABLE t",
         "DROP INDEX by_b",
         "CREATE INDEX more ON t (n)",
-        "CREATE TABLE u (k INTEGER PRIMARY KEY, a TEXT UNIQUE)",
+        "CREATE TABLE u (k INTEGER PRIMARY KEY, a TEXT UNIQUE, b TEXT UNIQUE)",
     ],
 )
 def test_ddl_over_the_write_limit_leaves_catalog_unchanged(table, monkeypatch, text):

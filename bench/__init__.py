@@ -1,6 +1,7 @@
 """Benchmarks that run real Argosy processes on one machine, over loopback, with every commit synced to disk.
 
     argosy bench suite                                       the main benchmarks in ten minutes, with a report
+    argosy bench scaling --peer etcd                         throughput of 1 to 9 nodes with equal CPU shares
     argosy bench kv --connections 64 --inflight 1 --write    autocommit puts to three nodes
     argosy bench kv --write --peer etcd                      the same, alternating with etcd
     argosy bench kv --ycsb A --ycsb E                        YCSB workloads, with every read verified
@@ -11,8 +12,8 @@
 
 Nodes, baseline systems and the load share the machine's cores. Each result therefore gives the CPU time per request
 next to the throughput, because CPU time depends little on other activity. Argosy and a baseline are measured in
-alternating runs (A B A B). The benchmarks do not cover several machines, TLS, or baselines other than etcd, SQLite and
-LMDB.
+alternating runs (A B A B). Only `argosy bench scaling --connect` covers several machines and TLS. The baselines are
+etcd, SQLite and LMDB.
 
 - `cli`: the entry point and exit codes of `argosy bench`.
 - `commands`: one module per family of commands.

@@ -57,7 +57,8 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     scans miss nothing, and it reads all records back at the end. Several workloads run in sequence on one cluster.
     """
     reject_ignored_options(
-        ("operation", "peer") if mixes else ("keys", "records", "value_bytes"), "with" if mixes else "without"
+        ("operation", "peer") if mixes else ("keys", "records", "value_bytes"),
+        "with --ycsb" if mixes else "without --ycsb",
     )
     if mixes:
         from argosy.bench.scenarios import ycsb

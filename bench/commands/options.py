@@ -26,20 +26,22 @@ def seed_option(command: Command) -> Command:
 SECONDS_TYPE = StrictFloatRange(0.01)  # The duration of one run.
 
 
-def parse_cluster_sizes(command: click.Context, option: click.Parameter, text: str) -> tuple[int, ...]:
+def parse_cluster_sizes(
+    command: click.Context, option: click.Parameter, text: str, least: int = 1, most: int = NODES_MAX
+) -> tuple[int, ...]:
     """Parse a comma-separated list of node counts."""
     node_counts = tuple(int(part) if part.isdecimal() else 0 for part in text.split(","))
-    if not all(1 <= size <= NODES_MAX for size in node_counts):
-        raise click.BadParameter(f"expected comma-separated numbers from 1 to {NODES_MAX}, got {text!r}")
+    if not all(least <= size <= most for size in node_counts):
+        raise click.BadParameter(f"expected comma-separated numbers from {least} to {most}, got {text!r}")
     return node_counts
 
 
 def reject_ignored_options(names: Sequence[str], condition: str) -> None:
     """Raise UsageError if the command line sets one of the options in `names`, which would have no effect.
 
-    `condition` is "with" if --ycsb is set, and "without" otherwise.
+    `condition` gives the reason, such as "with --ycsb".
     """
     command = click.get_current_context()
     for option in command.command.params:
         if option.name in names and command.get_parameter_source(option.name) is ParameterSource.COMMANDLINE:
-            raise click.UsageError(f"{' or '.join(option.opts)} cannot be used {condition} --ycsb")
+            raise click.UsageError(f"{' or '.join(option.opts)} cannot be used {condition}")

@@ -1,6 +1,6 @@
 """Output that the commands share: progress, result rows, and the directory of a report."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Generator, Iterable
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -21,7 +21,12 @@ def run_and_print(as_json: bool, measure: MeasureFn) -> None:
     if as_json:
         print_rows([environment_row(str(command.info_name), command.params)], as_json)
     with progress_reporter() as progress:
-        print_rows(measure(progress), as_json)
+        rows = measure(progress)
+        try:
+            print_rows(rows, as_json)
+        finally:
+            if isinstance(rows, Generator):  # Its cleanup must also run if printing fails.
+                rows.close()
 
 
 def prepare_output_dir(output: Path) -> None:

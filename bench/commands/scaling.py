@@ -1,16 +1,142 @@
 """Commands that measure throughput and cost by cluster size."""
 
+from functools import partial
 from typing import Any
 
 import click
 
 from argosy.bench.commands.options import (
+    NODES_MAX,
     SECONDS_TYPE,
     json_option,
     parse_cluster_sizes,
+    reject_ignored_options,
     seed_option,
 )
 from argosy.bench.commands.output import run_and_print
+from argosy.cli.support.options import StrictFloatRange
+
+WORKLOAD_NAMES = ("put", "get", "transfer", "ycsb-A")
+SIMULATED_NODES_MAX = 512
+share_option = click.option(
+    "--share",
+    type=StrictFloatRange(0.02, 1),
+    help="Give each node this share of a core.  [default: 60% of the cores, divided by 9; at most 0.5]",
+)
+
+
+@click.command(short_help="Measure how throughput grows from 1 to 9 nodes.")
+@click.option(
+    "--nodes", "sizes", default="1,3,5,7,9", callback=parse_cluster_sizes, help="Measure these cluster sizes."
+)
+@click.option(
+    "--workload",
+    "workloads",
+    multiple=True,
+    type=click.Choice(WORKLOAD_NAMES),
+    help="Run only this workload. May be repeated.",
+)
+@share_option
+@click.option("--peer", type=click.Choice(["etcd"]), help="Also measure etcd under the same cap, and print the ratios.")
+@click.option(
+    "--members", "etcd_sizes", default="3,5,7", callback=parse_cluster_sizes, help="Measure these sizes of etcd."
+)
+@click.option("--connect", metavar="ADDRESSES", help="Measure this running cluster: HOST:PORT, separated by commas.")
+@click.option(
+    "--tls-dir", type=click.Path(exists=True, file_okay=False), help="Use the client certificate in this directory."
+)
+@click.option("--processes", default=1, type=click.IntRange(1, 256), help="Send the load from this many processes.")
+@click.option("--ranges", default=2, type=click.IntRange(1, 64), help="Create this many ranges per node.")
+@click.option(
+    "--inflight",
+    default=256,
+    type=click.IntRange(1, 1024),
+    help="Keep this many puts in flight per node. Gets use twice that, YCSB a quarter and transfers an eighth.",
+)
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the mean of this many consecutive runs.")
+@seed_option
+@json_option
+def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str | None, **options: Any) -> None:
+    """Measure puts, gets, two-range transfers and YCSB A by cluster size, with the same CPU share for every node.
+
+    Each node, with its child processes, is paused whenever it has used up its share, so a larger cluster has more CPU.
+    This needs no root. `share_used` is what each node really used. `limit` names the bottleneck, and `limited_by_load`
+    is true if the load or this machine could not keep up. For the plot, run `argosy bench suite --only scaling`.
+
+    With --connect, the workloads run on an existing cluster, without a cap. They saturate it, so other clients will be
+    slower meanwhile. The benchmark splits and writes only under a random prefix, changes no settings, and deletes its
+    keys at the end, also after Ctrl-C. The cluster merges the empty ranges later.
+
+    \b
+    Examples:
+      argosy bench scaling --nodes 3,9 --workload put --peer etcd
+      argosy bench scaling --connect db1:4480 --tls-dir certs --processes 8
+    """
+    if connect is None:
+        reject_ignored_options(("tls_dir",), "without --connect")
+        reject_ignored_options(() if peer else ("etcd_sizes",), "without --peer")
+    else:
+        reject_ignored_options(("sizes", "share", "peer", "etcd_sizes"), "with --connect")
+    from argosy.bench.harness.admin import ExistingCluster
+    from argosy.bench.results.console import print_notice
+    from argosy.bench.scenarios.scaling import existing, throughput
+    from argosy.bench.scenarios.scaling.measurement import ScalingParams
+
+    options["workloads"] = tuple(dict.fromkeys(options["workloads"] or WORKLOAD_NAMES))
+    options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
+    params = ScalingParams(**options)
+    if connect is None:
+        run_and_print(as_json, partial(throughput.run, params))
+    else:
+        run_and_print(as_json, partial(existing.run, ExistingCluster(connect, tls_dir), params, print_notice))
+
+
+@click.command(short_help="Measure throughput while 3 nodes grow to 6.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX - 1), help="Start with this many nodes.")
+@click.option("--add", "added", default=3, type=click.IntRange(1, NODES_MAX - 1), help="Add this many nodes.")
+@click.option("--ranges", default=12, type=click.IntRange(2, 1024), help="Spread the keys over this many ranges.")
+@click.option("--inflight", default=768, type=click.IntRange(1, 8192), help="Keep this many puts in flight.")
+@share_option
+@click.option("--calm", default=10, type=click.IntRange(1), help="Measure this many seconds before and after.")
+@click.option("--seconds", default=90.0, type=SECONDS_TYPE, help="Stop this long after the growth, at the latest.")
+@seed_option
+@json_option
+def elasticity(as_json: bool, **options: Any) -> None:
+    """Measure the throughput of puts while nodes join, with the same CPU share for every node.
+
+    The load is the same throughout, and the cluster moves ranges to the new nodes by itself. With --json, the row has a
+    timeline with one point per second. For the plot, run `argosy bench suite --only elasticity`.
+    """
+    if options["nodes"] + options["added"] > NODES_MAX:
+        raise click.UsageError(f"--nodes and --add must not exceed {NODES_MAX} together")
+    from argosy.bench.scenarios.scaling.elasticity import ElasticityParams, run
+
+    run_and_print(as_json, partial(run, ElasticityParams(**options)))
+
+
+@click.command("simulated-scale", short_help="Count the work per node in large simulated clusters.")
+@click.option(
+    "--nodes",
+    "sizes",
+    default="16,64,256",
+    callback=partial(parse_cluster_sizes, least=3, most=SIMULATED_NODES_MAX),
+    help="Simulate these cluster sizes.",
+)
+@click.option("--inflight", default=32, type=click.IntRange(1, 256), help="Keep this many puts in flight per node.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each real calibration run this long.")
+@seed_option
+@json_option
+def simulated_scale(as_json: bool, **options: Any) -> None:
+    """Run the real node code in the simulator under a load of puts, and count the work of each node.
+
+    Each simulated node has one core, and is charged for its frames and bytes. The costs come from two short runs on
+    real nodes. The output gives the share of the placement driver, and the cluster size at which timestamp requests
+    would fill its leader's core. All figures but the calibration are simulated, not measured.
+    """
+    from argosy.bench.scenarios.scaling.simulated.run import SimulatedParams, run
+
+    run_and_print(as_json, partial(run, SimulatedParams(**options)))
 
 
 @click.command(short_help="Measure the cost of a request with 1 to 9 nodes.")
@@ -42,7 +168,7 @@ def scale(as_json: bool, **shape: Any) -> None:
     `cores_of_nodes`, `cores_of_load` and `cores_of_others` give the cores used by the nodes, the load generator and
     other programs. `limit` names the bottleneck: "cores" if the nodes and the load saturate the cores, "others" if
     other programs take more than a fifth of the saturated cores, and "waiting" if requests wait for the disk and the
-    network.
+    network. `argosy bench scaling` gives each node a fixed share, and measures how throughput grows.
     """
     from argosy.bench.scenarios.scaling.request_cost import ScaleParams, run
 

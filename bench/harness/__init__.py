@@ -10,5 +10,6 @@ application would and therefore needs more CPU. Both verify every reply.
 - `processes`: CPU and memory accounting from /proc, free ports and cleanup.
 - `runner`: closed and open loops that run workloads through the client library.
 - `compiled_build`: the switch to the mypyc build in a clone.
+- `steady`: a continuous load from several processes.
 - `wire`: clients and load generators that speak a wire protocol directly.
 """

@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -31,12 +32,22 @@ def print_rows(rows: Iterable[ResultRow], as_json: bool) -> None:
             print("  ".join(f"{name}={_format_value(value)}" for name, value in flatten_row(row).items()), flush=True)
 
 
+def print_notice(text: str) -> None:
+    """Print a line to standard error that stays on the screen, unlike progress."""
+    print(text, file=sys.stderr, flush=True)
+
+
 def flatten_row(row: ResultRow) -> ResultRow:
     """Return a row for display, with its parameters inlined and without the individual runs and the timeline."""
     fields = {name: value for name, value in row.items() if name not in ("shape", "runs", "timeline")}
     identity: ResultRow = {name: fields.pop(name) for name in ("peer", "ratio", "operation") if name in fields}
     shape: ResultRow = row.get("shape", {})
     return identity | shape | fields
+
+
+def format_ranges(count: int) -> str:
+    """Return "1 range" or, for example, "100 ranges"."""
+    return f"{count} range{'' if count == 1 else 's'}"
 
 
 def _format_value(value: Any) -> str:

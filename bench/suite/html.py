@@ -11,14 +11,16 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
-from argosy.bench.results.console import flatten_row
+from argosy.bench.results.console import flatten_row, format_ranges
 from argosy.bench.results.statistics import ResultRow
+from argosy.bench.scenarios.scaling.measurement import LIMITS
 from argosy.bench.scenarios.scaling.request_cost import BOTTLENECKS
 from argosy.bench.suite.plots.style import to_png
 from argosy.bench.suite.section import Section
 from argosy.bench.suite.sections import all_sections
 
 REPORT_FILE = "report.html"
+OPENING_SECTION = "scaling"  # It comes before the summary, and its plot comes before its text.
 STYLE = """
 body { font: 16px/1.5 system-ui, sans-serif; color: #22282d; max-width: 68rem; margin: 2rem auto; padding: 0 1rem }
 h1 { font-size: 1.7rem } h2 { font-size: 1.25rem; margin-top: 2.6rem; padding-top: 1.2rem }
@@ -76,8 +78,11 @@ def render_page(rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
     """Return the complete HTML page."""
     environment: ResultRow = next((row["about"] for row in rows if "about" in row), {})
     sections = [section for section in all_sections() if any(row.get("part") == section.name for row in rows)]
+    rendered = {section.name: _render_section(section, rows, images.get(section.name)) for section in sections}
     body = [
         "<h1>Argosy benchmark report</h1>",
+        *(rendered.pop(name) for name in (OPENING_SECTION,) if name in rendered),
+        "<h2>About this report</h2>",
         _paragraph(
             "Argosy is a distributed, transactional, ordered key-value database in Python. This report shows its "
             "performance on one machine. The nodes, the baseline systems and the load generator shared that machine's "
@@ -88,7 +93,7 @@ def render_page(rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
         "<h2>How to read this report</h2>",
         "<dl>" + "".join(f"<dt>{escape(word)}</dt><dd>{escape(text)}</dd>" for word, text in GLOSSARY) + "</dl>",
         _paragraph("In the plots, bars, lines and the numbers above bars show medians. Each dot is one run."),
-        *(_render_section(section, rows, images.get(section.name)) for section in sections),
+        *rendered.values(),
     ]
     head = f'<meta charset="utf-8" /><title>Argosy benchmark report</title><style>{STYLE}</style>'
     return f'<!DOCTYPE html>\n<html lang="en"><head>{head}</head>\n<body>\n{chr(10).join(body)}\n</body></html>\n'
@@ -121,9 +126,9 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
                 continue
             name = "per_cpu_second" if "per_cpu_second" in row else "per_second"
             shape = row["shape"]
-            load = (
-                f", {shape['connections']} × {shape['inflight']}" if "inflight" in shape and "ranges" in shape else ""
-            )
+            load = ""
+            if "inflight" in shape and "ranges" in shape:
+                load = f", {shape['connections']} × {shape['inflight']}, {format_ranges(shape['ranges'])}"
             metric_label = "throughput" if name == "per_second" else "requests per CPU second"
             spread = f"{row.get(f'{name}_min', '')} to {row.get(f'{name}_max', '')}"
             cpu = row.get("cpu_us_per_request_all", "")
@@ -144,9 +149,10 @@ def _render_section(section: Section, rows: Sequence[ResultRow], image: bytes | 
     pieces += [f'<p class="note">{escape(note)}</p>' for note in notes]
     if image is not None:
         text = base64.b64encode(image).decode("ascii")
-        pieces.append(f'<p><img alt="{escape(section.title)}" src="data:image/png;base64,{text}" /></p>')
+        position = 1 if section.name == OPENING_SECTION else len(pieces)
+        pieces.insert(position, f'<p><img alt="{escape(section.title)}" src="data:image/png;base64,{text}" /></p>')
     limits = sorted({row["limit"] for row in section_rows if "limit" in row})
-    pieces += [_paragraph(f"Bottleneck “{each}”: {BOTTLENECKS[each]}.") for each in limits]
+    pieces += [_paragraph(f"Bottleneck “{each}”: {(BOTTLENECKS | LIMITS)[each]}.") for each in limits]
     if section_rows:
         columns = {
             name: head

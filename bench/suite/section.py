@@ -30,7 +30,8 @@ class Section:
     """One section of the suite and its report. It is skipped if less than `estimated_seconds` remain.
 
     `columns` maps row fields to table headings. `plot` is a key of `PLOTS` in `bench/suite/plots/__init__.py`. A
-    section with `full_only` runs only with `--full`, or if `--only` names it.
+    section with `full_only` runs only with `--full`, or if `--only` names it. With `--full`, `full_run` replaces
+    `run` if it is set.
     """
 
     name: str
@@ -42,6 +43,7 @@ class Section:
     plot: str = ""
     baselines: tuple[str, ...] = ()
     full_only: bool = False
+    full_run: Callable[[int, ProgressFn], RowBatches] | None = None
 
     def missing_baselines(self) -> str:
         """Return the comma-separated names of the section's baselines that are not installed."""

@@ -7,6 +7,7 @@ import json
 import time
 from collections.abc import Collection, Iterable
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -88,6 +89,5 @@ def _format_errors(errors: BaseExceptionGroup[Any]) -> str:
 
 def select_sections(names: Collection[str], full: bool = False) -> list[Section]:
     """Return the named sections in suite order. Without names, return the main sections, or all of them if `full`."""
-    if names:
-        return [section for section in all_sections() if section.name in names]
-    return [section for section in all_sections() if full or not section.full_only]
+    selected = [each for each in all_sections() if (each.name in names if names else full or not each.full_only)]
+    return [replace(each, run=each.full_run) if full and each.full_run else each for each in selected]

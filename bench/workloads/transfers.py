@@ -70,7 +70,7 @@ class TransferWorkload(Workload):
 
     def _run_transfer(self, database: KvDatabase, source: bytes, target: bytes) -> Coro[int]:
         """Run a transfer and return its commit timestamp."""
-        return (yield from database.run(partial(_transfer, source, target))).timestamp
+        return (yield from database.run(partial(transfer, source, target))).timestamp
 
     def _total_balance_at(self, database: KvDatabase, commit_ts: int) -> Coro[int]:
         snapshot = yield from database.snapshot(commit_ts)
@@ -86,7 +86,7 @@ class TransferWorkload(Workload):
             start = rows[-1][0] + b"\x00"
 
 
-def _transfer(source: bytes, target: bytes, transaction: KvTransaction) -> Coro[KvTransaction]:
+def transfer(source: bytes, target: bytes, transaction: KvTransaction) -> Coro[KvTransaction]:
     """Move one unit between two accounts. Returns the transaction, so that the caller can read its commit timestamp."""
     source_balance, target_balance = yield from transaction.get_many([source, target])
     assert source_balance is not None, "the source account must exist"

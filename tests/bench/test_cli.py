@@ -31,6 +31,13 @@ def forbid_cluster(monkeypatch):
         ("kv", "--ycsb", "A", "--read"),
         ("kv", "--ycsb", "A", "--peer", "etcd"),
         ("kv", "--keys", "latest"),
+        ("scaling", "--share", "0"),
+        ("scaling", "--members", "3"),
+        ("scaling", "--tls-dir", "."),
+        ("scaling", "--connect", "127.0.0.1:1", "--share", "0.1"),
+        ("scaling", "--connect", "127.0.0.1:1", "--nodes", "3"),
+        ("elasticity", "--nodes", "6", "--add", "6"),
+        ("simulated-scale", "--nodes", "2"),
         ("kv", "--records", "1000"),
     ],
 )

@@ -22,17 +22,11 @@ from argosy.bench.harness.wire.wire_client import (
     WireConnection,
     is_retryable_reply,
 )
-from argosy.bench.workloads.keys import numeric_key
+from argosy.bench.workloads.keys import VALUE_BYTES, expected_value, numeric_key
 from argosy.node.base.codec import decode, encode
 
-VALUE_BYTES = 100
 DRAIN_SECONDS_MAX = 15.0
 WRITES_PER_FRAME = 256
-
-
-def expected_value(key: bytes) -> bytes:
-    """Return the value for a key. Deriving it from the key lets a reader verify it."""
-    return (key * 7)[:VALUE_BYTES]
 
 
 @dataclass(slots=True)

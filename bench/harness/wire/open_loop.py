@@ -11,7 +11,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from argosy.bench.harness.wire.load_generator import VALUE_BYTES, expected_value, key_numbers
+from argosy.bench.harness.wire.load_generator import key_numbers
 from argosy.bench.harness.wire.wire_client import (
     OVERLOADED_BODY,
     LoadRoute,
@@ -20,7 +20,7 @@ from argosy.bench.harness.wire.wire_client import (
     is_retryable_reply,
 )
 from argosy.bench.results.errors import BenchFailed
-from argosy.bench.workloads.keys import numeric_key
+from argosy.bench.workloads.keys import VALUE_BYTES, expected_value, numeric_key
 from argosy.node.base.codec import decode, encode
 
 BATCH_SECONDS = 0.01  # The requests that became due in this time leave together.

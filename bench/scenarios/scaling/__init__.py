@@ -1,4 +1,10 @@
 """Benchmarks of throughput and cost by cluster size.
 
+- `throughput`: throughput by cluster size, with a fixed CPU share per node, beside etcd.
+- `existing`: the same workloads on a cluster that is already running.
+- `measurement`: the parameters and result rows of those two.
+- `placement`: an even placement of replicas and leaders.
+- `elasticity`: throughput over time while nodes join.
+- `simulated`: the work per node in large simulated clusters.
 - `request_cost`: the CPU cost of a request, on nodes that share the cores freely.
 """

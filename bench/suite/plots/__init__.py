@@ -14,6 +14,9 @@ from argosy.bench.suite.plots import comparison, scaling, timeline
 PLOTS: dict[str, Callable[[Sequence[ResultRow]], Figure]] = {
     "beside": comparison.plot_comparison,
     "ycsb": comparison.plot_ycsb,
+    "scaling": scaling.plot_throughput,
+    "simulated": scaling.plot_simulated,
+    "elasticity": timeline.plot_elasticity,
     "scale": scaling.plot_scale,
     "events": timeline.plot_events,
     "embedded": comparison.plot_embedded,

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from matplotlib.figure import Figure
 
+from argosy.bench.results.console import format_ranges
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.suite.plots.style import (
     DARK,
@@ -37,7 +38,9 @@ def _series_by_system(rows: Sequence[ResultRow]) -> tuple[list[str], dict[str, l
 def _group_name(group: Sequence[ResultRow]) -> str:
     shape = group[0]["shape"]
     if "inflight" in shape:
-        return f"{group[0]['operation']}, {shape['connections']} × {shape['inflight']}"
+        return (
+            f"{group[0]['operation']}, {shape['connections']} × {shape['inflight']}, {format_ranges(shape['ranges'])}"
+        )
     return "\n".join(f"{row['peer']}: {row['operation']}" for row in group)
 
 

@@ -2,10 +2,72 @@
 
 from collections.abc import Sequence
 
+from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
 from argosy.bench.results.statistics import ResultRow
-from argosy.bench.suite.plots.style import DARK, LIGHT, MIDDLE, new_figure, set_labels
+from argosy.bench.suite.plots.style import COLOURS, DARK, LIGHT, MIDDLE, format_number, new_figure, set_labels
+
+WORKLOAD_TITLES = {"put": "Puts", "get": "Gets", "transfer": "Two-range transfers", "ycsb-A": "YCSB A operations"}
+PEER_LABELS = {"argosy": "Argosy, 3 replicas per range", "etcd": "etcd, a replica on every member"}
+
+
+def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
+    """Plot the throughput of each workload by cluster size, for Argosy and etcd."""
+    measured = [row for row in rows if "peer" in row]
+    operations = list(dict.fromkeys(row["operation"] for row in measured))
+    figure, panels = new_figure(len(operations))
+    for axes, operation in zip(panels, operations, strict=True):
+        for peer, label in PEER_LABELS.items():
+            series = [row for row in measured if (row["operation"], row["peer"]) == (operation, peer)]
+            if series:
+                _draw_series(axes, sorted(series, key=lambda row: row["shape"]["nodes"]), label)
+        set_labels(axes, f"{WORKLOAD_TITLES[operation.removeprefix('scaling-')]} per second", "nodes")
+        axes.set_xticks(sorted({row["shape"]["nodes"] for row in measured}))
+        axes.margins(x=0.1, y=0.12)
+        axes.set_ylim(0)
+        axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
+    figure.suptitle(f"Throughput with {measured[0]['shape']['share']:g} of a core per node", fontsize=11)
+    legend = {label: handle for axes in panels for handle, label in zip(*axes.get_legend_handles_labels(), strict=True)}
+    figure.legend(legend.values(), legend, loc="outside lower center", ncols=len(legend), fontsize=9, frameon=False)
+    return figure
+
+
+def _draw_series(axes: Axes, rows: Sequence[ResultRow], label: str) -> None:
+    """Draw one system's line, with the spread of its runs. A hollow point is only a lower bound."""
+    is_ours, colour = rows[0]["peer"] == "argosy", COLOURS[rows[0]["peer"]]
+    sizes, rates = [row["shape"]["nodes"] for row in rows], [row["per_second"] for row in rows]
+    axes.plot(sizes, rates, marker="o", markersize=5, color=colour, label=label)
+    lows, highs = ([row[name] for row in rows] for name in ("per_second_min", "per_second_max"))
+    axes.vlines(sizes, lows, highs, colour, alpha=0.35, linewidth=3)
+    for size, rate, row in zip(sizes, rates, rows, strict=True):
+        offset = (-5, 7) if is_ours else (5, -13)
+        axes.annotate(
+            format_number(rate), (size, rate), offset, textcoords="offset points", ha="center", fontsize=8, color=colour
+        )
+        if row["limited_by_load"]:
+            axes.plot(size, rate, "o", color="white", markeredgecolor="#222222", label="limited by the test machine")
+    if is_ours and 3 in sizes[:-1]:
+        base = rates[sizes.index(3)]
+        axes.plot([3, sizes[-1]], [base, base * sizes[-1] / 3], ":", color="#7a8b99", label="linear from 3 nodes")
+
+
+def plot_simulated(rows: Sequence[ResultRow]) -> Figure:
+    """Plot the simulated throughput and the placement driver's load by cluster size."""
+    figure, (left, right) = new_figure(2, 3.6)
+    size_rows = [row for row in rows if row["operation"] == "simulated-put"]
+    sizes = [row["shape"]["nodes"] for row in size_rows]
+    for axes, metric, title in (
+        (left, "per_second_per_node", "Simulated puts per second per node"),
+        (right, "cores_of_placement_driver", "Simulated cores for requests to the placement driver"),
+    ):
+        axes.plot(sizes, [row[metric] for row in size_rows], marker="o", color=MIDDLE)
+        axes.set_xticks(sizes)
+        axes.set_ylim(0, 1.15 * max([1, *(row[metric] for row in size_rows)]))
+        set_labels(axes, title, "simulated nodes")
+    right.axhline(1, color=DARK, linestyle="--", linewidth=1, label="its leader has one core")
+    right.legend(fontsize=8, frameon=False, loc="lower right")
+    return figure
 
 
 def plot_scale(rows: Sequence[ResultRow]) -> Figure:
@@ -20,9 +82,6 @@ def plot_scale(rows: Sequence[ResultRow]) -> Figure:
         [max(each) - median for median, each in zip(medians, runs, strict=True)],
     ]
     left.errorbar(sizes, medians, errors, marker="o", color=MIDDLE, capsize=3, label="median, min and max")
-    base = next((value for size, value in zip(sizes, medians, strict=True) if size == 3), None)
-    if base is not None:
-        left.axhline(0.8 * base, color=DARK, linestyle="--", linewidth=1, label="80% of three nodes")
     left.set_ylim(0, max(max(each) for each in runs) * 1.2)
     set_labels(left, "Requests per CPU second\nof the nodes (higher is better)", "nodes")
     left.legend(fontsize=8, frameon=False, loc="lower left")

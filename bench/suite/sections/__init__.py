@@ -12,16 +12,19 @@ if TYPE_CHECKING:
 
 # The module of each section, in the order in which the sections run and appear in the report.
 SECTION_MODULES = {
+    "scaling": "scaling",
     "kv": "key_value",
     "bank": "key_value",
     "coordination": "key_value",
     "ycsb": "key_value",
-    "scale": "scaling",
     "events": "resilience",
     "embedded": "embedded",
     "sql": "embedded",
     "failover": "resilience",
     "idle": "key_value",
+    "elasticity": "scaling",
+    "simulated": "scaling",
+    "scale": "scaling",
 }
 SECTION_NAMES = tuple(SECTION_MODULES)
 

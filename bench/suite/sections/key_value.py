@@ -1,5 +1,7 @@
 """Sections on key-value requests and transactions."""
 
+from functools import partial
+
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.scenarios import bank, idle, kv, ycsb
 from argosy.bench.scenarios.coordination import run as coordination
@@ -18,14 +20,21 @@ from argosy.bench.suite.section import (
     single_row_batches,
 )
 
-KV_LOADS = (("put", 64, 1), ("put", 8, 32), ("get", 64, 1))  # (operation, connections, in flight each)
+# Each load is (operation, connections, in flight on each, ranges). The loads of one tuple are reported together,
+# because the ratio of puts to etcd's is much better for one range than for many.
+KvLoads = tuple[tuple[tuple[str, int, int, int], ...], ...]
+KV_LOADS: KvLoads = ((("put", 64, 1, 1), ("put", 64, 1, 100)), (("get", 64, 1, 1),))
+PIPELINED_LOADS: KvLoads = ((("put", 8, 32, 1), ("put", 128, 2, 100)),)
 IDLE_RANGES = 300
 
 
-def _run_kv(seed: int, progress: ProgressFn) -> RowBatches:
-    for operation, connections, inflight in KV_LOADS:
-        params = kv.KvParams(3, connections, inflight, 1, operation, RUN_SECONDS, RUNS, seed)
-        yield kv.run(params, available_baseline(), progress)
+def _run_kv(groups: KvLoads, seed: int, progress: ProgressFn) -> RowBatches:
+    for loads in groups:
+        rows = []
+        for operation, connections, inflight, ranges in loads:
+            params = kv.KvParams(3, connections, inflight, ranges, operation, RUN_SECONDS, RUNS, seed)
+            rows += kv.run(params, available_baseline(), progress)
+        yield rows
 
 
 def _run_bank(seed: int, progress: ProgressFn) -> RowBatches:
@@ -51,17 +60,26 @@ SECTIONS = (
         "kv",
         "Single reads and writes, compared with etcd",
         (
-            "Three nodes hold one range with three replicas. Each put writes 100 bytes to one key and "
+            "Three nodes hold one range, or 100, with three replicas each. Each put writes 100 bytes to one key and "
             "returns when a majority has synced it to disk. Each get is linearizable, and its value is "
             "verified. A three-member etcd cluster is measured in alternating runs, and each system is idle "
             "while the other is measured. etcd's load generator (h2load) always uses the same key, which is "
-            "cheap for etcd. Argosy's requests are spread over 10,000 keys.",
-            "64 × 1 means 64 connections with one request in flight on each; 8 × 32 means 8 connections with 32 each.",
+            "cheap for etcd. Argosy's requests are spread over 10,000 keys per range.",
+            "Puts to one range share log entries and messages. With 100 ranges, each connection writes to another "
+            "range, and they cannot. A large database is closer to the second case.",
+            "64 × 1 means 64 connections with one request in flight on each.",
         ),
-        ID_COLUMNS | LOAD_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
-        60.0,
-        _run_kv,
+        ID_COLUMNS
+        | {"ranges": "ranges"}
+        | LOAD_COLUMNS
+        | THROUGHPUT_COLUMNS
+        | LATENCY_COLUMNS
+        | CPU_COLUMNS
+        | CLIENT_COLUMNS,
+        80.0,
+        partial(_run_kv, KV_LOADS),
         "beside",
+        full_run=partial(_run_kv, KV_LOADS + PIPELINED_LOADS),
         baselines=("etcd",),
     ),
     Section(

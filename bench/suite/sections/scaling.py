@@ -1,8 +1,38 @@
 """Sections on throughput and cost by cluster size."""
 
+from dataclasses import replace
+from functools import partial
+
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.scenarios.scaling import request_cost
-from argosy.bench.suite.section import LATENCY_COLUMNS, RUN_SECONDS, RUNS, RowBatches, Section, single_row_batches
+from argosy.bench.scenarios.scaling import elasticity, request_cost, throughput
+from argosy.bench.scenarios.scaling.measurement import ScalingParams
+from argosy.bench.scenarios.scaling.simulated import run as simulated
+from argosy.bench.suite.section import (
+    CLIENT_COLUMNS,
+    ID_COLUMNS,
+    LATENCY_COLUMNS,
+    RUN_SECONDS,
+    RUNS,
+    RowBatches,
+    Section,
+    available_baseline,
+    single_row_batches,
+)
+
+SHORT_SCALING = ScalingParams(workloads=("put", "get"), etcd_workloads=("put",), seconds=1.0)
+
+
+def _run_scaling(params: ScalingParams, seed: int, progress: ProgressFn) -> RowBatches:
+    params = replace(params, seed=seed, etcd_sizes=params.etcd_sizes if available_baseline() else ())
+    yield from single_row_batches(throughput.run(params, progress))
+
+
+def _run_elasticity(seed: int, progress: ProgressFn) -> RowBatches:
+    yield elasticity.run(elasticity.ElasticityParams(seed=seed), progress)
+
+
+def _run_simulated(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from single_row_batches(simulated.run(simulated.SimulatedParams(seed=seed), progress))
 
 
 def _run_scale(seed: int, progress: ProgressFn) -> RowBatches:
@@ -13,8 +43,90 @@ def _run_scale(seed: int, progress: ProgressFn) -> RowBatches:
 
 SECTIONS = (
     Section(
+        "scaling",
+        "Throughput by cluster size",
+        (
+            "Every node, with its child processes, gets the same small share of a core, and is paused whenever it has "
+            "used that up. A larger cluster therefore has more CPU, as it would on more machines. Each node adds two "
+            "ranges with three replicas, and the same number of requests in flight. Replicas and leaders are spread "
+            "evenly. Puts and gets use one connection per range, and the other workloads the client library. "
+            "Throughput is the mean of consecutive runs. A short run measures only puts and gets; "
+            "make bench-full adds transfers between two ranges, and YCSB A.",
+            "etcd has the same cap, keys and values. Its requests go to all members, and the better of two "
+            "concurrencies counts. It is one Raft group, so every member stores every write: seven members keep seven "
+            "copies and survive three failures, while Argosy keeps three copies and a range survives one. The section "
+            "on single reads and writes compares puts on three uncapped nodes, for one range and for 100.",
+            "The figures show the shape of the curve, not the speed of real machines. The nodes share one disk and "
+            "have no network between them. The pauses add latency and make batches larger. Work that the kernel does "
+            "in its own threads is not charged to a node. The single node writes each put once instead of three times.",
+        ),
+        ID_COLUMNS
+        | {"nodes": "nodes", "per_second": "per second", "per_second_min": "min", "per_second_max": "max"}
+        | {"p50_us": "p50 µs", "share": "share allowed", "share_used": "share used, by node"}
+        | CLIENT_COLUMNS
+        | {"failed": "failed", "limit": "bottleneck"},
+        5.0,  # It runs in any case, and a time limit keeps the sizes that it has finished.
+        partial(_run_scaling, SHORT_SCALING),
+        "scaling",
+        baselines=("etcd",),
+        full_run=partial(_run_scaling, ScalingParams()),
+    ),
+    Section(
+        "elasticity",
+        "Growing from three nodes to six",
+        (
+            "Three nodes with a fixed CPU share hold twelve ranges, and a constant number of puts is in flight. Three "
+            "more nodes then start, under the same cap, which makes their start slow. The cluster moves replicas and "
+            "leaders to them by itself, and pays for the moves out of the same shares. The ranges are small; with more "
+            "data, the moves take longer.",
+        ),
+        {
+            "share": "share of a core",
+            "per_second_before": "puts per second, before",
+            "per_second_after": "after",
+            "gain": "ratio",
+            "per_second_lowest": "worst second",
+            "seconds_to_settle": "seconds until the last move",
+            "settled": "finished",
+            "failed": "failed puts",
+        },
+        70.0,
+        _run_elasticity,
+        "elasticity",
+        full_only=True,
+    ),
+    Section(
+        "simulated",
+        "Simulated: 16 to 256 nodes",
+        (
+            "These figures are simulated, not measured. The real node code runs in the simulator, with one core, one "
+            "range and one client with 32 puts in flight per node. A step of a node lasts as long as its frames and "
+            "bytes cost. The costs are calibrated on three real nodes, in the first row of the table.",
+            "Every batch of puts needs a timestamp from the placement driver's leader. The last row gives the size at "
+            "which those requests would fill its core, if each node asked as often as in the smallest cluster. The "
+            "model ignores network bandwidth, garbage collection and the scheduler's CPU time.",
+        ),
+        {
+            "operation": "row",
+            "nodes": "nodes",
+            "cpu_us_per_put": "real CPU µs per put",
+            "cpu_us_per_timestamp_request": "real CPU µs per timestamp request",
+            "per_second_per_node": "puts per second per node",
+            "frames_per_put": "frames per put",
+            "cpu_us_per_request_all": "CPU µs per put",
+            "timestamp_requests_per_second": "timestamp requests per second",
+            "cores_of_placement_driver": "placement driver: cores",
+            "placement_driver_share": "its share of all work",
+            "limit_nodes": "nodes at the limit",
+        },
+        60.0,
+        _run_simulated,
+        "simulated",
+        full_only=True,
+    ),
+    Section(
         "scale",
-        "Scaling with cluster size",
+        "The cost of a request by cluster size, without a CPU cap",
         (
             "Clusters of 1, 3, 5, 7 and 9 node processes have two ranges per node. Every range has three "
             "replicas (one in the single-node cluster), and the leaders are spread over all nodes. The load "
@@ -43,5 +155,6 @@ SECTIONS = (
         60.0,
         _run_scale,
         "scale",
+        full_only=True,
     ),
 )

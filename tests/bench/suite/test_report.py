@@ -26,8 +26,10 @@ from argosy.bench.suite import html
 from argosy.bench.suite.plots.timeline import plot_events
 from argosy.bench.suite.section import Section
 from argosy.bench.suite.sections import SECTION_MODULES, all_sections
+from argosy.bench.suite.sections.key_value import KV_LOADS, PIPELINED_LOADS
 from argosy.bench.suite.suite import Suite, select_sections
 from argosy.bench.workloads.ycsb import MIXES
+from tests.bench.scenarios.scaling.rows import elasticity_row, scaling_rows, simulated_rows
 
 SECTIONS = all_sections()
 
@@ -46,8 +48,11 @@ def canned_rows() -> list[dict]:
     def add_rows(name, *section_rows):
         rows.extend({"part": name, **row} for row in section_rows)
 
-    for operation, connections, inflight in (("put", 64, 1), ("put", 8, 32), ("get", 64, 1)):
-        shape = {"nodes": 3, "connections": connections, "inflight": inflight, "ranges": 1}
+    add_rows("scaling", *scaling_rows())
+    add_rows("elasticity", elasticity_row())
+    add_rows("simulated", *simulated_rows())
+    for operation, connections, inflight, ranges in (load for loads in KV_LOADS for load in loads):
+        shape = {"nodes": 3, "connections": connections, "inflight": inflight, "ranges": ranges}
         ours, theirs = summary_row("argosy", operation, shape, runs(2)), summary_row("etcd", operation, shape, runs())
         add_rows("kv", ours, theirs, ratio_row(ours, theirs))
     ours, theirs = (
@@ -115,14 +120,14 @@ def test_report_is_well_formed_and_self_contained(report_path):
     tree = ElementTree.fromstring(text.removeprefix("<!DOCTYPE html>\n"))
     assert [each.text for each in tree.iter("h1")] == ["Argosy benchmark report"]
     sources = [each.get("src") for each in tree.iter("img")]
-    assert len(sources) == 7
+    assert len(sources) == 10
     assert all(base64.b64decode(each.partition("base64,")[2]).startswith(b"\x89PNG") for each in sources)
     assert not re.search(r"""(?:href|src)=["'](?!data:)|url\(|@import|<script|<link|https?://""", text)
 
 
 def test_plots_are_also_saved_as_files(report_path):
     names = sorted(each.stem for each in report_path.parent.glob("*.png"))
-    assert names == ["bank", "embedded", "events", "kv", "scale", "sql", "ycsb"]
+    assert names == ["bank", "elasticity", "embedded", "events", "kv", "scale", "scaling", "simulated", "sql", "ycsb"]
 
 
 def test_failed_requests_have_one_legend_entry():
@@ -141,6 +146,21 @@ def test_report_contains_sections_machine_and_escaped_notes(report_path):
     assert "Goal" not in text
     assert "Bottleneck “cores”" in text
     assert "Not measured: &lt;time&gt; &amp; &quot;again&quot; were over" in text
+
+
+def test_report_opens_with_the_scaling_plot_and_a_short_run_measures_it_first(report_path):
+    body = ElementTree.fromstring(report_path.read_text().removeprefix("<!DOCTYPE html>\n")).find("body")
+    assert (body[1].get("id"), body[2][0].tag) == ("scaling", "img")
+    first = select_sections(())[0]
+    assert first.name == "scaling"
+    assert first.estimated_seconds < 180
+
+
+def test_puts_are_compared_with_etcd_for_one_range_and_for_a_hundred(report_path):
+    for loads in KV_LOADS + PIPELINED_LOADS:
+        assert [ranges for operation, _, _, ranges in loads if operation == "put"] in ([], [1, 100])
+    summary = report_path.read_text().partition("<h2>Summary</h2>")[2]
+    assert re.findall(r"put, 64 × 1, (\d+ ranges?)", summary) == ["1 range", "100 ranges"]
 
 
 def test_report_can_be_rebuilt_from_the_results_file(tmp_path, rows, report_path):
@@ -247,8 +267,9 @@ def test_every_section_is_registered():
 
 def test_long_sections_run_only_on_request():
     long = [section.name for section in SECTIONS if section.full_only]
-    assert select_sections((), full=True) == SECTIONS
+    assert [section.name for section in select_sections((), full=True)] == list(SECTION_MODULES)
     assert [section.name for section in SECTIONS if section not in select_sections(())] == long
+    assert select_sections(["scaling"], full=True)[0].run is SECTIONS[0].full_run
     assert [section.name for section in select_sections(("idle", *long)) if section.full_only] == long
 
 

@@ -1,0 +1,107 @@
+"""`argosy bench elasticity`: throughput over time while a capped cluster doubles under a steady load of puts."""
+
+import time
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from statistics import mean
+
+from argosy.bench.harness.cluster import ProcessCluster
+from argosy.bench.harness.cpu_cap.cap import CpuCap, default_share
+from argosy.bench.harness.steady.load import SteadyLoad
+from argosy.bench.harness.steady.sources import LoadSpec
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.statistics import ResultRow, percentile
+from argosy.bench.workloads.spread import KeyLayout
+from argosy.ranges.base.keys import USER_SPACE
+
+INTERVAL_SECONDS = 1.0
+WARMUP_SECONDS = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class ElasticityParams:
+    """Parameters of the run. `calm` seconds are measured before the growth, and again after the last move."""
+
+    nodes: int = 3
+    added: int = 3
+    ranges: int = 12
+    inflight: int = 768
+    share: float = 0.0
+    calm: int = 10
+    seconds: float = 90.0
+    seed: int = 1
+
+
+def run(params: ElasticityParams, progress: ProgressFn) -> list[ResultRow]:
+    """Return one row with the throughput before and after the growth, and a timeline."""
+    layout, share = KeyLayout(params.ranges), params.share or default_share()
+    progress(f"elasticity: starting {params.nodes} nodes with {params.ranges} ranges")
+    with ProcessCluster() as cluster:
+        cluster.start_settled(params.nodes, layout.split_keys())
+        spec = LoadSpec("library", "put", cluster.address(), params.inflight, params.ranges, seed=params.seed)
+        with SteadyLoad(spec) as load, CpuCap(share, cluster.processes) as cap:
+            timeline = _record(cluster, load, cap, params, progress)
+    shape = {name: value for name, value in asdict(params).items() if name not in ("calm", "seconds", "seed")}
+    row = {"peer": "argosy", "operation": "elasticity", "shape": shape | {"share": share}}
+    return [row | summarize(timeline, params.calm) | {"timeline": timeline}]
+
+
+def _record(
+    cluster: ProcessCluster, load: SteadyLoad, cap: CpuCap, params: ElasticityParams, progress: ProgressFn
+) -> list[ResultRow]:
+    """Sample the load and the placement until the ranges have stopped moving, or the time is up."""
+    old_nodes = {each.node for each in cluster.nodes()}
+    load.sample(WARMUP_SECONDS)
+    started = time.monotonic()
+    timeline: list[ResultRow] = []
+    while len(timeline) <= params.calm or not (
+        is_settled(timeline, params.calm) or timeline[-1]["at"] - timeline[params.calm - 1]["at"] >= params.seconds
+    ):
+        if len(timeline) == params.calm:
+            for _ in range(params.added):
+                cap.add(cluster.processes[cluster.add_node() - 1])
+        sample = load.sample(INTERVAL_SECONDS)
+        point = {
+            "at": round(time.monotonic() - started, 1),
+            "per_second": round(sample.per_second),
+            "p99_us": round(percentile(sample.latencies or [0], 0.99)),
+            "failed": sample.failed,
+            "load_cores": round(sum(sample.load_cores), 2),
+        }
+        timeline.append(point | _placement_on_new_nodes(cluster, old_nodes))
+        progress(f"elasticity: {point['per_second']:,} puts/s, {timeline[-1]['leaders_moved']} leaders on new nodes")
+    return timeline
+
+
+def _placement_on_new_nodes(cluster: ProcessCluster, old_nodes: set[int]) -> dict[str, int]:
+    counts: Counter[str] = Counter(leaders_moved=0, replicas_moved=0)
+    for status in cluster.ranges():
+        if status.descriptor.end > USER_SPACE:
+            counts["leaders_moved"] += status.leader not in (0, *old_nodes)
+            counts["replicas_moved"] += sum(
+                each.is_voter and each.node not in old_nodes for each in status.descriptor.replicas
+            )
+    return counts
+
+
+def is_settled(timeline: Sequence[ResultRow], calm: int) -> bool:
+    """Return whether the new nodes lead ranges, and nothing has moved in the last `calm` intervals."""
+    placements = {(each["leaders_moved"], each["replicas_moved"]) for each in timeline[-calm - 1 :]}
+    return len(placements) == 1 and timeline[-1]["leaders_moved"] > 0
+
+
+def summarize(timeline: Sequence[ResultRow], calm: int) -> ResultRow:
+    """Return the mean throughput of the first and last `calm` intervals, and the figures of the time between."""
+    before, after = (mean(each["per_second"] for each in part) for part in (timeline[:calm], timeline[-calm:]))
+    grown_at, settled = timeline[calm - 1]["at"], is_settled(timeline, calm)
+    return {
+        "per_second_before": round(before),
+        "per_second_after": round(after),
+        "gain": round(after / max(1, before), 2),
+        "per_second_lowest": min(each["per_second"] for each in timeline[calm:]),
+        "grown_at": grown_at,
+        "settled": settled,
+        "seconds_to_settle": round(timeline[-calm - 1 if settled else -1]["at"] - grown_at, 1),
+        "failed": sum(each["failed"] for each in timeline),
+    }

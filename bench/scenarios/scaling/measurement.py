@@ -1,0 +1,118 @@
+"""The measurement of one workload on one cluster, and the row that says what limited it."""
+
+import os
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from random import Random
+from statistics import mean
+from typing import Any
+
+from argosy.bench.harness.admin import ClusterAdmin
+from argosy.bench.harness.steady.load import LoadSample, SteadyLoad
+from argosy.bench.harness.steady.sources import LoadSpec
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.statistics import ResultRow, summary_row
+from argosy.bench.workloads.spread import SPREAD_WORKLOADS, KeyLayout
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import ArgosyError
+from argosy.runtime import remote
+from argosy.txn.client.database import KvDatabase
+
+BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it is in use.
+MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core before all cores are busy.
+LIMITS = {
+    "cap": "the nodes use their CPU shares, as the method intends",
+    "one node": "the busiest node uses its whole share, and the others wait for it",
+    "load": "a load process uses a whole core, so the figure is a lower bound; add --processes",
+    "machine": "the machine is saturated, so the figure is a lower bound; lower --share or stop other programs",
+    "latency": "neither the nodes nor the load are saturated; more requests in flight may raise the figure",
+    "cluster": "the load processes are not saturated, so the cluster or the network sets the figure",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ScalingParams:
+    """Parameters of the scaling benchmark. `ranges` and `inflight` are per node. A `share` of 0 is the default one."""
+
+    sizes: tuple[int, ...] = (1, 3, 5, 7, 9)
+    etcd_sizes: tuple[int, ...] = (3, 5, 7)
+    workloads: tuple[str, ...] = tuple(SPREAD_WORKLOADS)
+    etcd_workloads: tuple[str, ...] = ("put", "get")
+    share: float = 0.0
+    ranges: int = 2
+    inflight: int = 256
+    processes: int = 1
+    seconds: float = 2.0
+    runs: int = 3
+    seed: int = 1
+
+    def total_inflight(self, workload: str, nodes: int) -> int:
+        """Return the number of concurrent steps for a cluster of `nodes` nodes."""
+        return max(1, round(self.inflight * SPREAD_WORKLOADS[workload].inflight_factor)) * nodes
+
+    def layout(self, nodes: int, prefix: str = "") -> KeyLayout:
+        """Return the key layout for a cluster of `nodes` nodes. A transfer needs two ranges."""
+        return KeyLayout(max(2, nodes * self.ranges), prefix)
+
+
+def load_rows(cluster: ClusterAdmin, workload: str, layout: KeyLayout) -> None:
+    """Write the initial rows of a workload. Raises BenchFailed."""
+    rows = SPREAD_WORKLOADS[workload](layout, Random(0)).initial_rows()
+    _run_once(cluster, lambda database: database.bulk_load(rows))
+
+
+def verify_rows(cluster: ClusterAdmin, workload: str, layout: KeyLayout) -> None:
+    """Check the final state of a workload. Raises `Violation` or BenchFailed."""
+    _run_once(cluster, SPREAD_WORKLOADS[workload](layout, Random(0)).verify)
+
+
+def _run_once(cluster: ClusterAdmin, operation: Callable[[KvDatabase], Coro[object]]) -> None:
+    try:
+        with remote.open_connection(cluster.address(), cluster.tls_dir) as (connection, driver):
+            driver.run(operation(connection.core))
+    except ArgosyError as error:
+        raise BenchFailed(str(error)) from error
+
+
+def sample_runs(load: SteadyLoad, params: ScalingParams, label: str, progress: ProgressFn) -> list[LoadSample]:
+    """Let a running load warm up for half a run, and return one sample per run."""
+    load.sample(max(params.seconds / 2, min(params.seconds, 1.0)))
+    samples = []
+    for number in range(params.runs):
+        progress(f"{label}, run {number + 1} of {params.runs}")
+        samples.append(load.sample(params.seconds, until_success=True))
+    return samples
+
+
+def find_limit(share: float, used: Sequence[float], load_cores: Sequence[float], machine_fraction: float) -> str:
+    """Return the key in `LIMITS` for these CPU figures. `used` is empty if the nodes run elsewhere."""
+    if used and min(used) >= BUSY_FRACTION * share:
+        return "cap"
+    if max(load_cores) >= BUSY_FRACTION:
+        return "load"
+    if machine_fraction >= MACHINE_FRACTION:
+        return "machine"
+    if not used:
+        return "cluster"
+    return "one node" if max(used) >= BUSY_FRACTION * share else "latency"
+
+
+def result_row(spec: LoadSpec, nodes: int, share: float, samples: Sequence[LoadSample], **extra: Any) -> ResultRow:
+    """Summarize the samples of one load, with the share that each node really used."""
+    used = [mean(each) for each in zip(*(sample.server_cores for sample in samples), strict=True)]
+    load_cores = [mean(each) for each in zip(*(sample.load_cores for sample in samples), strict=True)]
+    machine_fraction = mean(sample.machine_cores for sample in samples) / len(os.sched_getaffinity(0))
+    limit = find_limit(share, used, load_cores, machine_fraction)
+    shape = {"nodes": nodes, "share": share, "inflight": spec.inflight, "processes": len(load_cores)}
+    extra |= {"share_used": [round(each, 3) for each in used], "failed": sum(sample.failed for sample in samples)}
+    extra |= {"limit": limit, "limited_by_load": limit in ("load", "machine")}
+    peer = "etcd" if spec.client == "etcd" else "argosy"
+    shape |= {} if peer == "etcd" else {"ranges": spec.ranges}
+    row = summary_row(peer, f"scaling-{spec.workload}", shape, [sample.as_run() for sample in samples], **extra)
+    # The runs are consecutive, and a median would leave out those in which the nodes flush their memtables.
+    row["per_second"] = round(mean(sample.per_second for sample in samples))
+    if not used:
+        del row["share_used"], row["shape"]["share"], row["cpu_us_per_request"]
+        del row["cpu_us_per_request_all"], row["runs"]["cpu_us_per_request_all"]
+    return row

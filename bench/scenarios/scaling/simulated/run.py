@@ -1,0 +1,112 @@
+"""Fits a cost model to real nodes, runs it on large simulated clusters, and reports the work per node.
+
+A timestamp request is one small frame in and one out, so half of its real cost is the cost of a frame. The cost of a
+byte is then chosen so that a put costs as much on three simulated nodes as on three real ones.
+"""
+
+from collections.abc import Generator
+from dataclasses import dataclass
+from statistics import median
+
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.statistics import ResultRow
+from argosy.bench.scenarios.scaling.simulated import calibration
+from argosy.bench.scenarios.scaling.simulated.calibration import RealCosts
+from argosy.bench.scenarios.scaling.simulated.cluster import CostModel, MeteredCluster, Window
+from argosy.node.base.clock import Clock
+from argosy.node.drivers.gc_tuning import GcTuner
+
+FIT_ROUNDS = 3  # Costs change the batch sizes, and so the counts from which the costs are derived.
+WARMUP_ROUNDS, MEASURED_ROUNDS = 4, 8  # In a round, every loop finishes one put on average.
+PUTS_MIN = 4_000
+
+
+@dataclass(frozen=True, slots=True)
+class SimulatedParams:
+    """Parameters of the simulation. `inflight` is per node, and `seconds` is the length of a calibration run."""
+
+    sizes: tuple[int, ...] = (16, 64, 256)
+    inflight: int = 32
+    seconds: float = 2.0
+    seed: int = 1
+
+
+def run(params: SimulatedParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
+    """Yield the calibration, a row for each size, and the size at which timestamps become the limit."""
+    real = calibration.measure_costs(params.inflight, params.seconds, params.seed, progress)
+    gc_tuner = GcTuner(Clock())
+    gc_tuner.install()
+    try:
+        costs = fit_costs(real, params)
+        yield {
+            "peer": "argosy",
+            "operation": "calibration",
+            "shape": {"nodes": calibration.NODES, "inflight": params.inflight},
+            "simulated": False,
+            "cpu_us_per_put": round(real.put_us, 1),
+            "cpu_us_per_timestamp_request": round(real.timestamp_us, 1),
+            "cpu_us_per_frame": round(costs.frame_us, 1),
+            "cpu_us_per_kib": round(costs.byte_us * 1024, 1),
+        }
+        rows = []
+        for size in params.sizes:
+            rows.append(simulate(size, costs, params, progress))
+            yield rows[-1]
+        yield limit_row(min(rows, key=lambda row: row["shape"]["nodes"]), real)
+    finally:
+        gc_tuner.uninstall()
+
+
+def fit_costs(real: RealCosts, params: SimulatedParams) -> CostModel:
+    """Return the model with which three simulated nodes have the real cost per put."""
+    cluster = MeteredCluster(calibration.NODES, params.seed, lambda _: None)
+    cluster.start(params.inflight)
+    costs = CostModel(real.timestamp_us / 2, 0.0)
+    for _ in range(FIT_ROUNDS):
+        window = cluster.measure(costs, PUTS_MIN)
+        remaining_us = real.put_us * window.puts - costs.frame_us * window.total("frames")
+        costs = CostModel(costs.frame_us, max(0.0, remaining_us / window.total("bytes")))
+    return costs
+
+
+def simulate(size: int, costs: CostModel, params: SimulatedParams, progress: ProgressFn) -> ResultRow:
+    """Return the row of one cluster size."""
+    cluster = MeteredCluster(size, params.seed, lambda text: progress(f"{size} simulated nodes: {text}"))
+    cluster.start(params.inflight)
+    loops = size * params.inflight
+    cluster.measure(costs, max(PUTS_MIN, WARMUP_ROUNDS * loops))
+    window = cluster.measure(costs, max(PUTS_MIN, MEASURED_ROUNDS * loops))
+    shape = {"nodes": size, "inflight": params.inflight}
+    return {"peer": "argosy", "operation": "simulated-put", "shape": shape, "simulated": True} | _figures(window, costs)
+
+
+def _figures(window: Window, costs: CostModel) -> ResultRow:
+    node_us = [each["frames"] * costs.frame_us + each["bytes"] * costs.byte_us for each in window.work]
+    placement_us = 2 * costs.frame_us * (window.total("timestamp_frames") + window.total("other_placement_frames"))
+    window_us, size = window.seconds * 1e6, len(window.work)
+    return {
+        "per_second": round(window.puts / window.seconds),
+        "per_second_per_node": round(window.puts / window.seconds / size),
+        "frames_per_put": round(window.total("frames") / window.puts, 2),
+        "bytes_per_put": round(window.total("bytes") / window.puts),
+        "cpu_us_per_request_all": round(sum(node_us) / window.puts, 1),
+        "cores_of_median_node": round(median(node_us) / window_us, 2),
+        "timestamp_requests_per_second": round(window.total("timestamp_frames") / window.seconds),
+        "cores_of_placement_driver": round(placement_us / window_us, 2),
+        "placement_driver_share": round(placement_us / sum(node_us), 3),
+    }
+
+
+def limit_row(smallest: ResultRow, real: RealCosts) -> ResultRow:
+    """Return the size at which nodes that ask as often as those of `smallest` would fill the leader's core."""
+    per_node = smallest["timestamp_requests_per_second"] / (smallest["shape"]["nodes"] - 1)  # The leader sends none.
+    capacity = 1e6 / max(1.0, real.timestamp_us)
+    return {
+        "peer": "argosy",
+        "operation": "simulated-timestamp-limit",
+        "shape": {"inflight": smallest["shape"]["inflight"]},
+        "simulated": True,
+        "timestamp_requests_per_second": round(capacity),
+        "timestamp_requests_per_node": round(per_node),
+        "limit_nodes": round(capacity / max(1.0, per_node)),
+    }

@@ -27,7 +27,13 @@ from argosy.txn.protocol.commit_request import (
     ConflictKeyResponse,
     GetConflictKey,
 )
-from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, REFRESH_SPAN_KEYS_MAX, SPANS_MAX, TXN_LIVENESS_SECONDS
+from argosy.txn.protocol.config import (
+    COMMIT_SECONDS_MAX,
+    OPERATION_TIMEOUT_SECONDS,
+    REFRESH_SPAN_KEYS_MAX,
+    SPANS_MAX,
+    TXN_LIVENESS_SECONDS,
+)
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,
     QUORUM_HINT,
@@ -62,6 +68,7 @@ STATUS_CHECK_SECONDS = 1.5  # the part of the timeout reserved for looking up th
 LOST_COORDINATOR_SECONDS = 0.5
 LARGE_COMMIT_EXTRA_SECONDS = 10.0  # added to the timeout of a commit that is sent in several chunks
 CHUNK_EXTRA_SECONDS = 0.5  # added again for each chunk
+REFRESH_ROWS_PER_SECOND = 100_000  # the lowest rate assumed for the refresh of scanned rows (rule C5)
 AVOID_COORDINATOR_SECONDS = 60.0  # how long a coordinator is avoided after it was unresponsive or too slow
 ITEM_OVERHEAD_BYTES = 16  # the encoding overhead of each key
 # Replies to a CommitRequest which guarantee that the coordinator did nothing.
@@ -112,6 +119,11 @@ class CommitSet:
         if spans:
             size += sum([len(start) + len(end) for start, end in spans])
         return size + sum([len(key) + len(value or b"") for key, value in writes])
+
+    @property
+    def refresh_seconds(self) -> float:
+        """The whole seconds that the coordinator may need to refresh the scanned rows."""
+        return float(self.scanned_rows // REFRESH_ROWS_PER_SECOND)
 
     def request(self, txn_id: bytes, timeout: float, chunks: Sequence["ChunkData"]) -> CommitRequest:
         """Return the request for a coordinator, which carries the last of the chunks."""
@@ -285,7 +297,7 @@ class TxnCommitter:
         """Hand the commit to one coordinator (rule C3). If it does not reply, look up the transaction's status."""
         router, primary, pause = self._router, commit_set.writes[0][0], 0.01
         chunks = split_into_chunks(commit_set)
-        extra_seconds = LARGE_COMMIT_EXTRA_SECONDS + CHUNK_EXTRA_SECONDS * len(chunks) if len(chunks) > 1 else 0.0
+        extra_seconds = _extra_commit_seconds(commit_set, len(chunks))
         deadline += extra_seconds
         while (remaining := deadline - router.now()) > 0:
             descriptor = router.range_cache.find(primary)
@@ -303,11 +315,11 @@ class TxnCommitter:
                 request = commit_set.request(txn_id, timeout, chunks)
                 started_at = router.now()
                 reply, liveness_timeout = yield from self._send_commit(
-                    node, request, descriptor, (remaining + timeout) / 2
+                    node, request, descriptor, (remaining + timeout) / 2, extra_seconds
                 )
                 if type(reply) is Committed:
                     return reply.commit_ts
-                if reply is None or router.now() - started_at >= TXN_LIVENESS_SECONDS:
+                if reply is None or router.now() - started_at >= TXN_LIVENESS_SECONDS + commit_set.refresh_seconds:
                     self._avoided_until[node] = router.now() + AVOID_COORDINATOR_SECONDS
                 if type(reply) not in NOT_STARTED_REPLIES:
                     commit_ts = yield from self._determine_outcome(
@@ -325,7 +337,7 @@ class TxnCommitter:
         raise Unavailable("no node accepted the commit in time; nothing was written")
 
     def _send_commit(
-        self, node: int, request: CommitRequest, descriptor: RangeDescriptor, timeout: float
+        self, node: int, request: CommitRequest, descriptor: RangeDescriptor, timeout: float, extra_seconds: float
     ) -> Coro[tuple[Any, float]]:
         """Send the commit request. Returns the reply or None, and how long to let a silent coordinator keep working.
 
@@ -333,7 +345,7 @@ class TxnCommitter:
         chunked commit gets the whole timeout instead, because it can keep a healthy coordinator busy for a long time.
         """
         router, liveness_timeout = self._router, LOST_COORDINATOR_SECONDS if request.is_small else TXN_LIVENESS_SECONDS
-        probe_after = max(TXN_LIVENESS_SECONDS, 2 * write_timeout(len(request.writes)))
+        probe_after = max(TXN_LIVENESS_SECONDS, 2 * write_timeout(len(request.writes))) + extra_seconds
         deadline = router.now() + (timeout if request.chunk_count else min(timeout, probe_after))
         reply = yield Send(node, 0, 0, request, deadline - router.now())
         if reply is None and not request.chunk_count and router.now() >= deadline:
@@ -412,6 +424,12 @@ class TxnCommitter:
 
 
 ChunkData = tuple[tuple[bytes, ...], tuple[Span, ...], tuple[KeyWrite, ...]]
+
+
+def _extra_commit_seconds(commit_set: CommitSet, chunk_count: int) -> float:
+    """Return how much longer than an ordinary operation a two-phase commit may take because of its size."""
+    seconds = LARGE_COMMIT_EXTRA_SECONDS + CHUNK_EXTRA_SECONDS * chunk_count if chunk_count > 1 else 0.0
+    return min(seconds + commit_set.refresh_seconds, COMMIT_SECONDS_MAX - OPERATION_TIMEOUT_SECONDS)
 
 
 def split_into_chunks(commit_set: CommitSet) -> list[ChunkData]:

@@ -398,6 +398,14 @@ def test_coordinator_timeout_is_capped_despite_a_long_deadline():
     assert harness.messages()[0].timeout <= 10.0
 
 
+@pytest.mark.parametrize("rows", [3_000_000, 10**9])
+def test_commit_after_a_long_scan_has_time_to_refresh_it(rows):
+    harness = RouterHarness(scripted_responder(Committed(COMMIT_TS)))
+    assert run_commit(harness, CommitSet(START_TS, START_TS, (), ((A, Z),), ((A, b"v"),), rows)) == COMMIT_TS
+    (send,) = harness.sent
+    assert 30.0 < send.message.timeout <= COMMIT_SECONDS_MAX and send.timeout > 30.0
+
+
 # -- Chunks ----------------------------------------------------------------------------------------------------------
 
 

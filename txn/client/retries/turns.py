@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.node.base.errors import PermissionDenied
 from argosy.ranges.base.keys import SPACE_NAMES, is_valid_key
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.client.commit.committer import coalesce_spans
@@ -136,7 +137,10 @@ class Turns:
         message = AwaitTurn(key, self._priority, self._waiter_id, seconds, self._protect, read)
         if key not in self._joined:
             self._joined.append(key)
-        result = yield from router.call(key, message, FIND_QUEUE_SECONDS, rpc_timeout=POLL_TIMEOUT_SECONDS)
+        try:
+            result = yield from router.call(key, message, FIND_QUEUE_SECONDS, rpc_timeout=POLL_TIMEOUT_SECONDS)
+        except PermissionDenied:  # A protected turn needs write access, which the transaction itself may not need.
+            return None
         if type(result.reply) is not TurnResponse:
             return None
         response: TurnResponse = result.reply

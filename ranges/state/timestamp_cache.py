@@ -186,6 +186,14 @@ class RangeLeaderState:
             return min_commit_ts
         return 0 if max_ts & LOGICAL_MAX == LOGICAL_MAX else max_ts + 1
 
+    def keys_in_use(self, keys: set[bytes], ts: int) -> set[bytes]:
+        """Return at least those `keys` that have an in-flight write, or a cache entry at or above `ts`."""
+        in_use = (self.in_flight.keys() & keys) | (self._recent.keys() & keys) | (self._older.keys() & keys)
+        spans = self._spans
+        if spans is not None and max(spans.timestamps, default=0) >= ts:
+            in_use.update([key for key in keys if spans.get(key) >= ts])
+        return in_use
+
     def register_write(self, key: bytes, commit_ts: int) -> None:
         """Register a proposed write of the key at `commit_ts`."""
         in_flight = self.in_flight.get(key)

@@ -20,6 +20,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "crowd": 15,
     "locks": 2,
     "queues": 1,
+    "bulk": 1,
     "sql": 1,
     "sql-keys": 1,
     "turns": 3,

@@ -5,6 +5,7 @@ modules that define msgspec structs.
 
 - `read`: point reads and scans.
 - `put`: autocommit puts.
+- `sorted_writes`: selects the keys of a large one-phase commit that need a check.
 - `conditional`: conditional puts and adds.
 - `intents`: prewrites, waiting for intents, and intent resolution.
 - `turns`: the effects of the queues on contended keys on commits.

@@ -23,6 +23,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_head
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.intents import locked_result
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_to_admit, writes_to_check
 from argosy.txn.evaluation.turns import end_turns, wait_for_turns
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
@@ -106,7 +107,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         gates = leader_state.write_gates
         if gates and (wait := wait_for_turns(gates, self.writes, self.priority, now - request.arrived_at)) is not None:
             return wait
-        for key, _ in self.writes:
+        for key in keys_to_admit(machine.mvcc, leader_state, self.writes, self.min_commit_ts):
             row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 # This transaction holds no intents, so it can wait for any owner without risking a deadlock (rule C6).
@@ -150,7 +151,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return ApplyResult(TxnAborted())
         if row is not None and row[:TXN_ID_BYTES] != txn_id:
             return locked_result(machine, decode_intent(first, row))
-        for key, _ in self.writes[1:]:
+        is_large = len(self.writes) >= SORTED_WRITES_MIN
+        for key, _ in writes_to_check(mvcc, self.writes, commit_ts) if is_large else self.writes[1:]:
             row, key_latest_ts = mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 return locked_result(machine, decode_intent(key, row))
@@ -160,8 +162,11 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return rejection
         if latest_ts >= commit_ts:
             return ApplyResult(TimestampPushed())
-        for key, value in self.writes:
-            mvcc.put_version(encode_key(key), commit_ts, txn_id, value)
+        if is_large:
+            mvcc.put_versions(self.writes, commit_ts, txn_id)
+        else:
+            for key, value in self.writes:
+                mvcc.put_version(encode_key(key), commit_ts, txn_id, value)
         if machine.leader_state is not None and machine.leader_state.write_gates:
             end_turns(machine.leader_state.write_gates, self.writes, self.priority)
         return ApplyResult(Committed(commit_ts))

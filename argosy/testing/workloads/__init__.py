@@ -4,6 +4,7 @@ Workloads are coroutines over txn/client/database.py, so the simulator and the b
 has their base class, and `WORKLOADS` maps their names to them:
 
     bank        bank.py             transfers between accounts; every snapshot, even a past one, has the same total
+    bulk        bulk.py             `watches` with large bulk loads; none lands below a read or under an intent
     counters    counters.py         increments in retried transactions; none is lost or applied twice
     crowd       contention.py       concurrent operations of every kind on a few keys; checked by the MVCC model
     cycle       cycle.py            dependent reads reorder a ring of pointers; every snapshot shows one ring
@@ -27,6 +28,7 @@ from random import Random
 
 from argosy.testing.workloads.bank import BankWorkload
 from argosy.testing.workloads.base import Workload
+from argosy.testing.workloads.bulk import BulkWorkload
 from argosy.testing.workloads.contention import ContentionWorkload
 from argosy.testing.workloads.counters import CounterWorkload, TurnWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
@@ -85,4 +87,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-keys": _create_sql_keys_workload,
     "turns": TurnWorkload,
     "sql-schema": _create_sql_schema_workload,
+    "bulk": BulkWorkload,
 }

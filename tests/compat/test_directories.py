@@ -6,7 +6,7 @@ import pytest
 
 import argosy
 from argosy.node.storage.disk.data_dir import FORMAT_VERSION
-from tests.compat import archives, dataset
+from tests.compat import archives, dataset, dataset7
 from tests.compat.cluster import NODES, Cluster
 
 every_format = pytest.mark.parametrize("version", archives.recorded_formats())
@@ -23,6 +23,8 @@ def test_every_format_since_the_first_release_has_archives() -> None:
 def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
     folder = archives.extract(version, f"embedded-{ending}", tmp_path)
     with argosy.open(folder) as db:
+        if version >= dataset7.FIRST_FORMAT:
+            dataset7.verify_and_remove_keys(db)
         dataset.verify(db, dataset.expected_keys(), dataset.expected_things())
         expected = dataset.modify(db)
     with argosy.open(folder) as db:
@@ -39,6 +41,8 @@ def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
         assert set(dataset.SPLIT_KEYS) <= {each["start"] for each in cluster.retry("ranges")}
         assert cluster.retry("rules")["merge_bytes"] == 0
         with argosy.connect(cluster.address) as db:
+            if version >= dataset7.FIRST_FORMAT:
+                dataset7.verify_and_remove_keys(db)
             dataset.verify(db, dataset.expected_keys(), dataset.expected_things())
             expected = dataset.modify(db)
         cluster.retry("split", "item/060")

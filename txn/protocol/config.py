@@ -13,6 +13,9 @@ TRANSACTION_BYTES_MAX = 64 << 20
 WRITE_SET_KEY_BYTES_MAX = 5 << 20
 SPANS_MAX = 4_096  # read spans per message
 COUNT_EXCLUDED_KEYS_MAX = 1_024  # keys that one CountRequest may exclude
+PROGRAM_BYTES_MAX = 16 << 10  # of the program of a ComputeRequest, and of its arguments
+COMPUTE_SLICES_MAX = 1_024  # slices that one ComputeRequest may cover
+COMPUTE_SECONDS_MAX = 0.4  # A ComputeRequest begins no slice after this time, which is half of the client's timeout.
 
 OPERATION_TIMEOUT_SECONDS = 10.0  # the default timeout of an operation
 COMMIT_SECONDS_MAX = 90.0  # the longest timeout of a chunked commit

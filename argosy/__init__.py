@@ -46,6 +46,9 @@ if TYPE_CHECKING:
     from argosy.api.mapping.keys import pack, unpack
     from argosy.api.mapping.sync import ObjectMapping
     from argosy.api.sync import Database, Transaction
+    from argosy.backup.manifest import BackupError, BackupInfo
+    from argosy.backup.restore import RestoreInfo
+    from argosy.backup.verify import list_backups, verify_backup
     from argosy.node.base.errors import (
         AddressError,
         ArgosyError,
@@ -57,6 +60,8 @@ if TYPE_CHECKING:
         PermissionDenied,
     )
     from argosy.runtime.entry import connect, open
+    from argosy.runtime.offline.compact import CompactInfo, compact
+    from argosy.runtime.offline.restore import restore
     from argosy.txn.protocol.errors import (
         Aborted,
         BadInput,
@@ -93,12 +98,15 @@ __all__ = [
     "AsyncTerm",
     "AsyncTransaction",
     "AsyncWatch",
+    "BackupError",
+    "BackupInfo",
     "BadInput",
     "BadType",
     "Barrier",
     "Batch",
     "Change",
     "ClaimedItem",
+    "CompactInfo",
     "CorruptionError",
     "Database",
     "DecodeError",
@@ -122,6 +130,7 @@ __all__ = [
     "Queue",
     "QueueItem",
     "Registration",
+    "RestoreInfo",
     "ServiceInstance",
     "Tcp",
     "Term",
@@ -129,11 +138,15 @@ __all__ = [
     "Unavailable",
     "VersionMismatch",
     "Watch",
+    "compact",
     "connect",
+    "list_backups",
     "open",
     "pack",
+    "restore",
     "transactional",
     "unpack",
+    "verify_backup",
 ]
 
 # This module runs before every other one, also in a node's helper processes, which do not need the client API.
@@ -170,8 +183,8 @@ _EXPORTS = {
         "VersionMismatch",
     ),
 }
-# Each of these modules is imported only for its own names, so that a program without coordination never loads it.
-_COORDINATION_EXPORTS = {
+# Each of these modules is imported only for its own names, so that a program that does not use it never loads it.
+_FEATURE_EXPORTS = {
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
     "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
     "argosy.txn.watch.buffer": ("Batch", "Change"),
@@ -181,6 +194,11 @@ _COORDINATION_EXPORTS = {
     "argosy.api.coordination.recipes.locks": ("AsyncLock", "AsyncTerm", "Lock", "Term"),
     "argosy.api.coordination.recipes.queues": ("AsyncClaimedItem", "AsyncQueue", "ClaimedItem", "Queue"),
     "argosy.api.coordination.recipes.services": ("AsyncRegistration", "Registration"),
+    "argosy.backup.manifest": ("BackupError", "BackupInfo"),
+    "argosy.backup.restore": ("RestoreInfo",),
+    "argosy.backup.verify": ("list_backups", "verify_backup"),
+    "argosy.runtime.offline.compact": ("CompactInfo", "compact"),
+    "argosy.runtime.offline.restore": ("restore",),
     "argosy.txn.recipes.election": ("Leader",),
     "argosy.txn.recipes.queue": ("QueueItem",),
     "argosy.txn.recipes.registry": ("ServiceInstance",),
@@ -193,7 +211,7 @@ if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getat
             return globals().setdefault(name, import_module("argosy.api.version").find_version())
         if name not in __all__:
             raise AttributeError(f"module 'argosy' has no attribute {name!r}")
-        for module, names in _COORDINATION_EXPORTS.items():
+        for module, names in _FEATURE_EXPORTS.items():
             if name in names:
                 return globals().setdefault(name, getattr(import_module(module), name))
         # All other names are loaded together, so that a later `except argosy.Aborted` never has to import anything.

@@ -7,6 +7,7 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `mapping/`: mappings of Python objects, and the encodings of their keys and values.
 - `coordination/`: leases and the other objects for coordination between processes.
 - `recipe_methods`: the methods of both databases that create locks, elections, queues and the like.
+- `backup_methods`: the methods of both databases that back up and restore.
 - `decorator`: the `transactional` decorator.
 - `bulk_sort`: the external sort of a bulk load whose rows are not in key order.
 - `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
+from argosy.api.backup_methods import AsyncBackupMethods
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
@@ -34,6 +35,10 @@ class AsyncRunner(Protocol):
 
     async def run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. Cancelling the calling task closes the coroutine."""
+        ...
+
+    async def run_in_thread(self, function: Callable[[], T]) -> T:
+        """Call a function that blocks, and return its result. A cancellation waits for it."""
         ...
 
     def spawn(self, coroutine: Coro[Any]) -> None:
@@ -183,7 +188,7 @@ class AsyncTransaction(AsyncKeyValueBase):
         return self._runner.run(guard_with(self._txn, holder))
 
 
-class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods):
+class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods):
     """An open database, which any number of tasks may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not

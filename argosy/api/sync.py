@@ -11,6 +11,7 @@ from inspect import iscoroutine, isgeneratorfunction
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
+from argosy.api.backup_methods import BackupMethods
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
@@ -202,7 +203,7 @@ class Transaction(KeyValueBase):
         self._runner.run(guard_with(self._txn, holder))
 
 
-class Database(KeyValueBase, RecipeMethods):
+class Database(KeyValueBase, RecipeMethods, BackupMethods):
     """An open database, which any number of threads may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not

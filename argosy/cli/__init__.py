@@ -11,6 +11,7 @@ Each command family is one module, which holds its click declarations and its im
     status.py        status and nodes
     ranges.py        ranges, rules, split, merge and move
     decommission.py  drain, undrain, decommission and recommission
+    backup.py        backup, restore and compact
     check.py         check: looks for corrupt data
     recover.py       recover: restarts ranges that have lost their quorum
     cert.py          cert: creates and shows TLS certificates
@@ -70,6 +71,11 @@ COMMANDS = {
         "undrain": "End the drain of a node.",
         "decommission": "Move all replicas off a node and remove it permanently.",
         "recommission": "Cancel the decommissioning of a node.",
+    },
+    "argosy.cli.backup": {
+        "backup": "Write, list or verify backups.",
+        "restore": "Restore a backup into an empty cluster or a new directory.",
+        "compact": "Return the free space in a data directory to the file system.",
     },
     "argosy.cli.check": {"check": "Look for corrupt data."},
     "argosy.cli.recover": {"recover": "Recover from a permanently lost quorum."},

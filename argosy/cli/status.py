@@ -71,6 +71,8 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
         yield f"draining nodes: {_join_ids(status.draining)}; stopping one still counts as a node failure"
     for node, remaining in status.decommissioning:
         yield f"node {node} is being decommissioned: {count(remaining, 'replica')} left"
+    if status.restore_marker:
+        yield "a restore is unfinished, so data is missing; if it was interrupted, run `argosy restore` again"
     yield from status.write_stall_reasons
     yield from _corruption_lines(status)
     groups = f"of {status.ranges + 1} Raft groups (the ranges and the placement driver)"

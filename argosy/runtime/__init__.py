@@ -3,6 +3,7 @@
 - `entry`: `open` and `connect`.
 - `handles`: the database that they return, and its lifetime.
 - `shared`: a data directory that several processes use at once.
+- `offline`: restore into a new data directory, and compaction of a stopped one.
 - `attach`: access to the node that already runs on a data directory.
 - `embedded`: the synchronous API over a node in the caller's process.
 - `remote`: a client's connection to a cluster, and the synchronous API over it.

@@ -81,6 +81,10 @@ class TimeDriver:
         finally:
             coroutine.close()
 
+    async def run_in_thread(self, function: Callable[[], T]) -> T:
+        """Call a function at once, because a thread would make the run depend on real time."""
+        return function()
+
     def spawn(self, coroutine: Coro[Any]) -> None:
         """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
         with suppress(RuntimeError):

@@ -255,3 +255,12 @@ class Tag:
     GET_CONTENDED_KEYS: Final = 273
     CONTENDED_KEY: Final = 274
     CONTENDED_KEYS_RESPONSE: Final = 275
+
+    # txn/requests/export.py
+    EXPORT_VERSIONS: Final = 300
+    EXPORT_RESPONSE: Final = 301
+
+    # ranges/placement/protocol/backup.py
+    SET_RESTORE_MARKER: Final = 302
+    GET_TIMELINE: Final = 303
+    TIMELINE_RESPONSE: Final = 304

@@ -4,5 +4,6 @@
 - `log`: the Raft log store, which holds the logs of all groups.
 - `state`: the state store, which holds the applied rows and the replica states.
 - `integrity`: inspection, repair and upgrade of a state store before a start.
+- `compaction`: rewrites a stopped node's files without their free space.
 - `recovery`: reads and rewrites a stopped node's data directory for loss-of-quorum recovery.
 """

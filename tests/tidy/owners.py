@@ -12,6 +12,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     # third party
     "lmdb": (
         "node/storage/disk/lmdb_environment.py",
+        "node/storage/compaction.py",
         "node/storage/integrity/repair.py",
         "node/storage/log/store.py",
         "node/storage/state/format.py",
@@ -19,7 +20,13 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/scenarios/local/embedded.py",
     ),
     "cbor2": ("node/base/codec.py",),
-    "msgspec": ("node/base/codec.py", "sql_lite_frontend/shell/transfer/reading/json_reader.py"),
+    "backports": ("argosy/backup/blocks.py",),
+    "compression": ("argosy/backup/blocks.py",),
+    "msgspec": (
+        "node/base/codec.py",
+        "argosy/backup/manifest.py",
+        "sql_lite_frontend/shell/transfer/reading/json_reader.py",
+    ),
     "trio": (
         "node/drivers/*",
         "argosy/runtime/aio/trio.py",
@@ -87,7 +94,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/testing/sim/real_log_store.py",
     ),
     "multiprocessing": (),
-    "concurrent": (),
+    "concurrent": ("argosy/backup/create.py", "argosy/backup/restore.py"),
     "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "bench/*"),
     "subprocess": (
         "node/storage/state/export_client.py",
@@ -110,6 +117,10 @@ OWNERS: dict[str, tuple[str, ...]] = {
     # time and randomness
     "time": ("node/base/clock.py", "bench/*"),
     "datetime": (
+        "argosy/api/backup_methods.py",
+        "argosy/backup/*",
+        "argosy/cli/backup.py",
+        "argosy/runtime/offline/restore.py",
         "bench/scenarios/local/tpch/*",
         "node/base/clock.py",
         "sql_lite_frontend/base/*",

@@ -1,6 +1,7 @@
 """MVCC garbage collection, which runs on the placement driver's leader.
 
 - `safe_point`: the schedule, and the mapping from the retention period to a timestamp.
+- `holds`: the limits that backups put on the safe point.
 - `worker`: one collection pass over all ranges.
 - `dropped_tables`: removal of the remaining rows of dropped SQL tables and indexes.
 """

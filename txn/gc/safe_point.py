@@ -17,6 +17,7 @@ from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
+from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.worker import GC_START, GcProgress, GcWorker
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import OPERATION_ERRORS
@@ -41,6 +42,12 @@ class GcSample(NamedTuple):
     key: bytes = GC_START[1]
 
 
+def read_samples(database: KvDatabase) -> Coro[list[GcSample]]:
+    """Return the stored samples, oldest first. `database` must be on the system key space."""
+    stored = yield from database.get(SAMPLES_KEY)
+    return [] if stored is None else [GcSample(*row) for row in decode_plain(stored)]
+
+
 @dataclass(slots=True)
 class _GcPass:
     """The state of one pass: the persisted samples, their split by age, and the time of the next checkpoint."""
@@ -60,6 +67,8 @@ class SafePointTracker:
     3. A pass that has begun is resumed before any other. A large database therefore completes a pass even if it is open
        for a second at a time. Loss-of-quorum recovery can undo progress, so a position is valid only for the cluster id
        that stored it.
+    4. A sample above a backup's hold does not count as expired (rule F6). The newest such sample is kept, so that
+       collection catches up as soon as the hold ends.
 
     The nodes' wall clocks need to agree only roughly. They determine how long old versions are kept, and nothing else.
     A wrong clock can abort a reader, but cannot give it a wrong result.
@@ -79,6 +88,7 @@ class SafePointTracker:
         self._wall_clock = wall_clock
         self._cluster = cluster
         self._database = KvDatabase(router, SYSTEM_SPACE)
+        self._holds = HoldMonitor(self._database, wall_clock)
         self._dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
@@ -90,15 +100,17 @@ class SafePointTracker:
 
     def _run_pass(self) -> Coro[None]:
         """Collect up to the newest expired sample, and take a new sample if one is due."""
-        stored = yield from self._database.get(SAMPLES_KEY)
-        samples = [] if stored is None else [GcSample(*row) for row in decode_plain(stored)]
+        samples = yield from read_samples(self._database)
         now, seconds = self._wall_clock(), self._retention.seconds
         expired = [each for each in samples if each.time + seconds <= now]
+        limit = (yield from self._holds.limit()) if expired else 0
+        held = [each for each in expired if each.timestamp > limit][-1:]
+        expired = [each for each in expired if each.timestamp <= limit]
         expired = [each for each in expired if each.cluster == self._cluster] or [
             GcSample(*each[:2]) for each in expired[-1:]
         ]
         # Samples from the future are dropped, because the clock has been set back.
-        retained = [each for each in samples if now < each.time + seconds <= now + seconds]
+        retained = held + [each for each in samples if now < each.time + seconds <= now + seconds]
         gc_pass = _GcPass(samples, expired, retained, self._router.now() + CHECKPOINT_SECONDS)
         if expired and (
             yield from self._worker.collect(expired[0].timestamp, expired[0][3:], partial(self._checkpoint, gc_pass))

@@ -36,10 +36,12 @@ def _ignore_progress(_: GcProgress) -> Coro[None]:
     yield
 
 
-def _throttle(on_progress: Callable[[GcProgress], Coro[None]], step_index: int, done_key: bytes) -> Coro[None]:
+def _throttle(
+    seconds: float, on_progress: Callable[[GcProgress], Coro[None]], step_index: int, done_key: bytes
+) -> Coro[None]:
     # Local ranges answer within the current step, whose clock is frozen, so end the step before timing the pause.
     yield Sleep(0.0)
-    yield Sleep(PAGE_PAUSE_SECONDS)
+    yield Sleep(seconds)
     yield from on_progress((step_index, done_key))
 
 
@@ -50,9 +52,10 @@ class GcWorker:
     therefore resume at the position that another pass for the same safe point has reached.
     """
 
-    def __init__(self, router: Router, resolver: IntentResolver) -> None:
+    def __init__(self, router: Router, resolver: IntentResolver, pause_seconds: float = PAGE_PAUSE_SECONDS) -> None:
         self._router = router
         self._resolver = resolver
+        self._pause_seconds = pause_seconds
 
     def collect(
         self,
@@ -68,7 +71,9 @@ class GcWorker:
         first_step, key = resume_from
         for step_index in range(first_step, len(steps)):
             step = partial(
-                steps[step_index], safe_point=safe_point, throttle=partial(_throttle, on_progress, step_index)
+                steps[step_index],
+                safe_point=safe_point,
+                throttle=partial(_throttle, self._pause_seconds, on_progress, step_index),
             )
             while key < MAX_KEY:
                 end = yield from self._run_step_on_range(key, step)

@@ -5,6 +5,7 @@ options.py       shared option types and decorators
 target.py        the cluster or data directory that a command works on
 admin_client.py  admin requests to the placement driver
 output.py        tables, sizes and durations
+progress.py      progress of long work
 notation.py      keys and values as text or hexadecimal
 json_output.py   the `--json` serializers
 supervised.py    a child command that runs while a lock is held

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import argosy
+from argosy.api.backup_methods import KEEP_EVERYTHING_SECONDS
 from argosy.api.sync import Database
 from argosy.node.base.errors import AddressError, DirectoryError
 from argosy.node.base.terminal import escape_control_chars
@@ -15,6 +16,7 @@ from argosy.node.storage.disk.data_dir import has_peers
 from argosy.runtime import remote
 from argosy.runtime.attach import attach_connection, is_running
 from argosy.runtime.entry import MEMORY_PATH
+from argosy.txn.protocol.config import RETENTION_SECONDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,8 +33,11 @@ class Target:
         return self.address if self.data is None else self.data
 
     @contextmanager
-    def open_database(self, create: bool = False) -> Iterator[Database]:
-        """Yield the database. A data directory that holds none is an error, unless `create` is set."""
+    def open_database(self, create: bool = False, collect: bool = True) -> Iterator[Database]:
+        """Yield the database. A data directory that holds none is an error, unless `create` is set.
+
+        Without `collect`, a node that this opens removes no old versions.
+        """
         if self.data is None:
             with _advice_if_refused(), argosy.connect(self.address, tls_dir=self.tls_dir) as database:
                 yield database
@@ -40,8 +45,9 @@ class Target:
         directory = _node_directory(self.data)
         if not create:
             _require_database(directory)
+        retention = RETENTION_SECONDS if collect else KEEP_EVERYTHING_SECONDS
         # A private database cannot be shared. Any other is, so that commands can also attach to each other.
-        with argosy.open(directory, shared=directory != MEMORY_PATH) as database:
+        with argosy.open(directory, shared=directory != MEMORY_PATH, retention_seconds=retention) as database:
             yield database
 
     @contextmanager

@@ -60,6 +60,10 @@ class TaskRunner:
             self._waiters.discard(waiter)
             coroutine.close()
 
+    async def run_in_thread(self, function: Callable[[], T]) -> T:
+        """Call a function in a worker thread, and return its result. A cancellation waits for it."""
+        return await self._host.acquire_in_thread(function, lambda _: None)
+
     def spawn(self, coroutine: Coro[Any]) -> None:
         """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
         if self._loop.stop_reason is None and self._host.is_current():

@@ -24,6 +24,7 @@ FORMAT_VERSION = 6
 FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16
+RESTORE_DIRECTORY = "unfinished-restore"  # `argosy restore` builds a new directory's files in here.
 _MAGIC = b"argosy identity\n"
 _RECOVERING_FILE = "recovering"
 _RECOVERED_PREFIX = "recovered-"  # The prefix of the JSON files that keep the logs from before a recovery.
@@ -237,6 +238,10 @@ def _open_lock_file(root: Path) -> int:
         str(root).encode()  # LMDB accepts only paths that can be encoded as UTF-8.
         make_directory(root)
         names = set(os.listdir(root))
+        if RESTORE_DIRECTORY in names and "identity" not in names:
+            raise DirectoryError(
+                f"{root} holds an unfinished restore; wait for it, or run `argosy restore` again if it was interrupted"
+            )
         unrelated = names - _FRESH_DIR_FILES
         if unrelated and names.isdisjoint(_NODE_MARKER_FILES):
             raise DirectoryError(

@@ -228,6 +228,11 @@ class LogStore:
         """Let the next checkpoint discard a group's entries at or below `index`."""
         self._compactions[group_id] = index
 
+    @property
+    def is_checkpointed(self) -> bool:
+        """Whether LMDB holds every record, so that the WAL is not needed. Read it after `close`."""
+        return self._checkpointed == self._last_number
+
     def usage(self) -> LmdbUsage:
         """Return the use of the LMDB file as of the last checkpoint."""
         return self._usage

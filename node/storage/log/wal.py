@@ -25,6 +25,7 @@ from argosy.node.base.files import sync_data, sync_file
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.log.record import CHECKSUM_BYTES
 
+WAL_FILE: Final = "front"
 WAL_BYTES: Final = 1 << 20  # The initial size.
 WAL_BYTES_MAX: Final = 16 << 20  # This holds several seconds of writes, after which most entries have been compacted.
 PAGE_BYTES: Final = 4096  # The largest unit that a disk is assumed to write at once.
@@ -54,7 +55,7 @@ class WriteAheadLog:
 
         Raises `DiskError` if the file is missing, corrupt or from another log store. May also raise `OSError`.
         """
-        self._path = directory / "front"
+        self._path = directory / WAL_FILE
         # Every batch header starts with this random id. Clients do not know it, so a stored value cannot imitate a
         # header.
         self._store_id = store_id

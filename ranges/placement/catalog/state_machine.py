@@ -27,6 +27,7 @@ from argosy.node.raft.messages import Configuration
 from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
+from argosy.ranges.placement.catalog.restore import apply_restore_marker
 from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
 from argosy.ranges.placement.metadata.merges import MergeTracker
 from argosy.ranges.placement.metadata.node_states import is_superseded, with_incarnation, with_state
@@ -38,6 +39,7 @@ from argosy.ranges.placement.metadata.unsafe_recovery import (
 )
 from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes, ListRanges
+from argosy.ranges.placement.protocol.backup import GetTimeline, SetRestoreMarker, TimelineResponse
 from argosy.ranges.placement.protocol.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
 from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
 from argosy.ranges.placement.protocol.merge import BeginMerge, EndMerge
@@ -310,6 +312,9 @@ class ClusterCatalog:
                 self.leader_state.window.raise_upper_bound(message.upper_bound)
         return ApplyResult(Done(), wake_tokens=(WINDOW_TOKEN,))
 
+    def _apply_restore_marker(self, message: SetRestoreMarker) -> ApplyResult:
+        return ApplyResult(apply_restore_marker(message, self._storage, self.leader_state))
+
     def _apply_recovery(self, message: UnsafeRecoverCluster) -> ApplyResult:
         self.next_ids = apply_recovery(message, self._storage, self.merges)
         for row in recovered_node_records(message, self.nodes):
@@ -394,6 +399,10 @@ class ClusterCatalog:
             )
         )
 
+    def _get_timeline(self, _: GetTimeline) -> Answer:
+        assert self.leader_state is not None, "only the leader serves queries"
+        return Answer(TimelineResponse(self.leader_state.timestamp_samples.idle_periods(self.now)))
+
     def _get_routes(self, message: GetRoutes) -> Answer:
         return Answer(lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses()))
 
@@ -407,11 +416,9 @@ class ClusterCatalog:
         assert self.leader_state is not None, "only the leader serves queries"
         replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
         broken = self.leader_state.connectivity.broken_links(self.now)
-        return Answer(
-            cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds, broken).replace(
-                replaced=replaced
-            )
-        )
+        status = cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds, broken)
+        marker = self._storage.restore_marker()
+        return Answer(status.replace(healthy=status.healthy and not marker, replaced=replaced, restore_marker=marker))
 
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
         row = self.nodes.get(message.node)
@@ -482,12 +489,14 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     EndMerge: ClusterCatalog._apply_end_merge,
     ExtendWindow: ClusterCatalog._apply_extend_window,
     PutDescriptors: ClusterCatalog._apply_put_descriptors,
+    SetRestoreMarker: ClusterCatalog._apply_restore_marker,
     UnsafeRecoverCluster: ClusterCatalog._apply_recovery,
 }
 
 _QUERIES: dict[type, Callable[[ClusterCatalog, Any], Answer | Wait]] = {
     GetTimestamps: ClusterCatalog._get_timestamps,
     GetStaleTimestamp: ClusterCatalog._get_stale_timestamp,
+    GetTimeline: ClusterCatalog._get_timeline,
     GetRoutes: ClusterCatalog._get_routes,
     NodeHeartbeat: ClusterCatalog._handle_heartbeat,
     ListNodes: ClusterCatalog._list_nodes,

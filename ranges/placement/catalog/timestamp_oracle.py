@@ -47,6 +47,19 @@ class TimestampSamples:
         """
         return StaleTimestampResponse(self.timestamp_ago(now, min(seconds, max_staleness / 2), next_ts), max_staleness)
 
+    def idle_periods(self, now: float) -> tuple[tuple[float, float, int], ...]:
+        """Return the content of a `TimelineResponse`.
+
+        A sample is taken at the first allocation after an interval has passed. Nothing was therefore allocated from the
+        end of the previous sample's interval until then.
+        """
+        periods = []
+        idle_from = float("inf")
+        for sampled_at, ts in self._samples:
+            periods.append((now - min(idle_from, sampled_at), now - sampled_at, (ts << LOGICAL_BITS) - 1))
+            idle_from = sampled_at + SAMPLE_INTERVAL_SECONDS
+        return tuple(periods)
+
     def timestamp_ago(self, now: float, seconds: float, next_ts: int) -> int:
         """Return a read timestamp that covers every write acknowledged more than `seconds` ago.
 
@@ -83,6 +96,11 @@ class TimestampWindow:
     def raise_upper_bound(self, upper_bound: int) -> None:
         """Extend the window to an upper bound that the log has applied. A lower bound is ignored."""
         self.upper_bound = max(self.upper_bound, upper_bound)
+
+    def skip_to(self, floor: int) -> None:
+        """Allocate nothing below `floor` any more. The log must have applied an upper bound at least as high."""
+        self.raise_upper_bound(floor)
+        self.next = max(self.next, floor)
 
     @property
     def is_low(self) -> bool:

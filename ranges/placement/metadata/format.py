@@ -22,6 +22,7 @@ EMPTY_SUFFIX = b""
 
 _CLUSTER_KEY = b"\x00c"
 _UPPER_BOUND_KEY = b"\x00o"
+_RESTORE_KEY = b"\x00b"
 _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
 _ACCESS_RULES_KEY = b"\x00a"
@@ -90,6 +91,14 @@ class CatalogStorage:
     def put_upper_bound(self, upper_bound: int) -> None:
         """Write the oracle's upper bound."""
         self._view.put(_UPPER_BOUND_KEY, EMPTY_SUFFIX, upper_bound.to_bytes(8))
+
+    def restore_marker(self) -> bytes:
+        """Return the marker of an unfinished restore, or empty bytes."""
+        return self._view.get(_RESTORE_KEY, EMPTY_SUFFIX) or b""
+
+    def put_restore_marker(self, marker: bytes) -> None:
+        """Write the marker of a restore, which is empty once that has finished."""
+        self._view.put(_RESTORE_KEY, EMPTY_SUFFIX, marker)
 
     def next_ids(self) -> NextIds:
         """Return the next ids, or the initial ones if this replica is still waiting for its snapshot."""

@@ -6,5 +6,6 @@
 - `decommission`: draining, decommissioning and removing nodes.
 - `merge`: starting and ending merges.
 - `access`: users, their roles, and the requests that read and change them.
+- `backup`: the marker of an unfinished restore, and the oracle's samples.
 - `config`: limits, timeouts and scheduling thresholds.
 """

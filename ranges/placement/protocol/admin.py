@@ -134,6 +134,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `inconsistent`: the groups whose replicas differ without a majority.
     - `broken_links`: the pairs of running nodes that cannot connect to each other, the smaller id first.
     - `hot_spots`: the overloaded ranges that no split can relieve. They do not make the cluster unhealthy.
+    - `restore_marker`: identifies a restore that has begun and not finished, or is empty.
     """
 
     healthy: bool
@@ -157,3 +158,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     inconsistent: tuple[int, ...] = ()
     broken_links: tuple[tuple[int, int], ...] = ()
     hot_spots: tuple[HotSpot, ...] = ()
+    restore_marker: bytes = b""

@@ -1,0 +1,122 @@
+"""The methods of both databases that back up and restore. They import `argosy/backup/` on first use."""
+
+from collections.abc import Callable
+from os import PathLike
+from typing import TYPE_CHECKING, Final
+
+from argosy.txn.client.database import KvDatabase
+
+if TYPE_CHECKING:
+    from datetime import datetime
+
+    from argosy.api.asynchronous import AsyncRunner
+    from argosy.api.sync import Runner
+    from argosy.backup.manifest import BackupInfo
+    from argosy.backup.restore import RestoreInfo
+
+# The timestamps that a restored cluster skips. A cluster needs 11 days to allocate them at 10,000 operations a second.
+TIMESTAMP_GAP: Final = 10_000_000_000
+# The retention period for a directory that is opened only to back it up or compact it. Its usual one is not stored.
+KEEP_EVERYTHING_SECONDS: Final = 1e9
+
+ProgressCallback = Callable[[str, int, int], None] | None
+
+
+class BackupMethods:
+    """The backup methods of `Database`."""
+
+    _core: KvDatabase
+    _runner: "Runner"
+
+    def backup(
+        self,
+        destination: str | PathLike[str],
+        *,
+        full: bool = False,
+        keep_history: float = 0,
+        throttle: bool = True,
+        progress: ProgressCallback = None,
+    ) -> "BackupInfo":
+        """Write a consistent backup of all data to the directory `destination`, and return its summary.
+
+        The first backup in a directory is full, and later ones are incremental unless `full` is set.
+
+        - `keep_history` is the number of seconds for which the cluster keeps what the next incremental backup needs,
+          if that is longer than its retention period.
+        - `throttle` makes the backup pause while other clients are busy.
+        - `progress` is called with the name of the stage, the bytes done, and the total bytes or 0 if they are unknown.
+
+        Raises `BackupError` or `Unavailable`. The earlier backups in the directory are never changed.
+        """
+        from argosy.backup.create import BackupOptions, backup_job
+        from argosy.backup.jobs import ignore_progress, run_job
+
+        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress)
+        return run_job(backup_job(self._core, destination, options), self._runner.run)
+
+    def restore(
+        self,
+        source: str | PathLike[str],
+        *,
+        at: "int | datetime | None" = None,
+        backup: int | None = None,
+        timestamp_gap: int = TIMESTAMP_GAP,
+        keep_settings: bool = False,
+        progress: ProgressCallback = None,
+    ) -> "RestoreInfo":
+        """Load the newest backup in the directory `source` into this database, which must be empty.
+
+        - `at` selects a timestamp or a wall-clock time instead, and `backup` the number of a backup.
+        - `timestamp_gap` is the number of timestamps that the database skips after the newest backup.
+        - `keep_settings` leaves the cluster settings as they are.
+
+        Raises `BackupError` before anything is written if the backup is damaged or the database has data. An
+        interrupted restore can be repeated. To restore into a new directory, use `argosy.restore`.
+        """
+        from argosy.backup.jobs import ignore_progress, run_job
+        from argosy.backup.restore import RestoreOptions, restore_job
+
+        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress)
+        return run_job(restore_job(self._core, source, options), self._runner.run)
+
+
+class AsyncBackupMethods:
+    """The backup methods of `AsyncDatabase`. Files are read and written in worker threads."""
+
+    _core: KvDatabase
+    _runner: "AsyncRunner"
+
+    async def backup(
+        self,
+        destination: str | PathLike[str],
+        *,
+        full: bool = False,
+        keep_history: float = 0,
+        throttle: bool = True,
+        progress: ProgressCallback = None,
+    ) -> "BackupInfo":
+        """Write a consistent backup to the directory `destination`, as `Database.backup` does."""
+        from argosy.backup.create import BackupOptions, backup_job
+        from argosy.backup.jobs import ignore_progress, run_job_async
+
+        options = BackupOptions(full, keep_history, throttle, progress or ignore_progress)
+        job = backup_job(self._core, destination, options)
+        return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
+
+    async def restore(
+        self,
+        source: str | PathLike[str],
+        *,
+        at: "int | datetime | None" = None,
+        backup: int | None = None,
+        timestamp_gap: int = TIMESTAMP_GAP,
+        keep_settings: bool = False,
+        progress: ProgressCallback = None,
+    ) -> "RestoreInfo":
+        """Load a backup into this database, which must be empty, as `Database.restore` does."""
+        from argosy.backup.jobs import ignore_progress, run_job_async
+        from argosy.backup.restore import RestoreOptions, restore_job
+
+        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress)
+        job = restore_job(self._core, source, options)
+        return await run_job_async(job, self._runner.run, self._runner.run_in_thread)

@@ -1,0 +1,17 @@
+"""Backup and restore. docs/backup.md is the manual, and docs/internals/backup-format.md specifies the files.
+
+A backup reads each range's versions with `txn/requests/export.py`, under a hold from `txn/gc/holds.py`. A restore is an
+ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/` are the public entry points.
+
+- `create`: the job that writes a backup.
+- `restore`: the job that loads one into an empty cluster.
+- `selection`: the choice of the chain and the timestamp to restore.
+- `verify`: the check of backups, and their listing.
+- `jobs`: the drivers of jobs, which alternate between the cluster and files.
+- `export`: the cluster's side of a backup: its hold, its pages, its pace and its timeline.
+- `merge`: the rows that a chain of backups holds at one timestamp.
+- `repository`: the directory of backups.
+- `blocks`: the data files.
+- `manifest`: the description of one backup, and `BackupError`.
+- `scope`: the keys that belong in a backup.
+"""

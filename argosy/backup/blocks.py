@@ -1,0 +1,84 @@
+"""Data files, which are series of compressed blocks of versions. Reading one trusts nothing in it."""
+
+import sys
+from collections.abc import Iterator, Sequence
+from hashlib import sha256
+from struct import Struct
+from typing import IO, Final
+
+from argosy.backup.manifest import DataFile, damaged
+from argosy.node.base.codec import encode, typed_decoder
+from argosy.node.base.errors import Malformed
+from argosy.txn.evaluation.export import Version
+
+if sys.version_info >= (3, 14):
+    from compression import zstd
+else:
+    from backports import zstd
+
+# The limit of a block, before and after compression. A page has at most 1 MiB and one more value.
+BLOCK_BYTES_MAX: Final = 4 << 20
+_HEADER: Final = Struct(">I")
+_OPTIONS: Final[dict[int, int]] = {
+    zstd.CompressionParameter.compression_level: 1,
+    zstd.CompressionParameter.checksum_flag: 1,
+}
+_LIMITS: Final[dict[int, int]] = {zstd.DecompressionParameter.window_log_max: 22}
+_decode_versions: Final = typed_decoder(list[tuple[bytes, int, bytes | None]])
+
+
+class BlockWriter:
+    """The writer of one data file. Methods raise `OSError`."""
+
+    def __init__(self, stream: IO[bytes]) -> None:
+        self.stream = stream
+        self._hash = sha256()
+        self._size = self._rows = 0
+
+    def write(self, versions: Sequence[Version]) -> None:
+        """Append one block, unless there are no versions."""
+        if not versions:
+            return
+        body = encode(versions)
+        frame = zstd.compress(body, options=_OPTIONS)
+        assert max(len(body), len(frame)) <= BLOCK_BYTES_MAX, "a block must be small enough to be read again"
+        for part in (_HEADER.pack(len(frame)), frame):
+            self.stream.write(part)
+            self._hash.update(part)
+            self._size += len(part)
+        self._rows += len(versions)
+
+    def describe(self) -> DataFile:
+        """Return the manifest's entry for what has been written."""
+        return DataFile(self._size, self._rows, self._hash.hexdigest())
+
+
+def read_blocks(stream: IO[bytes], expected: DataFile, path: object) -> Iterator[tuple[list[Version], int]]:
+    """Yield the versions and the stored size of each block. Raises `BackupError`, at the latest after the last one."""
+    digest, remaining, rows = sha256(), expected.size, 0
+    while remaining:
+        header = stream.read(_HEADER.size)
+        length = int.from_bytes(header, "big")
+        if not 0 < length <= min(BLOCK_BYTES_MAX, remaining - _HEADER.size):
+            raise damaged(path, f"the block at offset {expected.size - remaining} has an invalid length")
+        frame = stream.read(length)
+        try:
+            versions = _decode_block(frame)
+        except (zstd.ZstdError, Malformed) as error:
+            raise damaged(path, f"the block at offset {expected.size - remaining} is invalid ({error})") from error
+        digest.update(header)
+        digest.update(frame)
+        remaining -= _HEADER.size + length
+        rows += len(versions)
+        yield versions, _HEADER.size + length
+    if (digest.hexdigest(), rows) != (expected.sha256, expected.rows):
+        raise damaged(path, "it does not match the checksum in the manifest")
+
+
+def _decode_block(frame: bytes) -> list[Version]:
+    decompressor = zstd.ZstdDecompressor(options=_LIMITS)
+    body = decompressor.decompress(frame, BLOCK_BYTES_MAX + 1)
+    if len(body) > BLOCK_BYTES_MAX or not decompressor.eof or decompressor.unused_data:
+        raise Malformed(f"it is not one complete frame of at most {BLOCK_BYTES_MAX >> 20} MiB")
+    versions: list[Version] = _decode_versions(body)
+    return versions

@@ -1,0 +1,198 @@
+"""The cluster's side of a backup: the hold on garbage collection, the pages of versions, and the pace of reading."""
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import pairwise
+from math import inf
+from typing import Any, Final
+
+from argosy.backup.manifest import BackupError, Period
+from argosy.backup.scope import NOT_BACKED_UP, spans_without
+from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.spans import Span
+from argosy.node.protocol.messages import Refused
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SYSTEM_SPACE
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.placement.protocol.admin import ListRanges
+from argosy.ranges.placement.protocol.backup import GetTimeline
+from argosy.txn.client.commit.committer import read_error
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.evaluation.export import Version
+from argosy.txn.gc.holds import HOLDS_START, Hold
+from argosy.txn.gc.safe_point import read_samples
+from argosy.txn.protocol.errors import (
+    NO_TIMESTAMP_MESSAGE,
+    QUORUM_HINT,
+    Aborted,
+    HistoryCollected,
+    OutcomeUnknown,
+    Unavailable,
+)
+from argosy.txn.protocol.replies import BelowSafePoint
+from argosy.txn.requests.export import ExportResponse, ExportVersions
+
+HOLD_SECONDS: Final = 120
+RENEW_SECONDS: Final = 15.0
+RELEASE_TIMEOUT_SECONDS: Final = 2.0  # Ctrl-C must not wait long for a cluster that is down.
+PAGE_TIMEOUT_FACTOR: Final = 3  # Hours of work should outlast an outage that fails a single operation.
+STREAMS_MAX: Final = 4
+RANGES_PER_PAGE: Final = 256
+
+# Other clients' activity is measured as the timestamps that the oracle allocates per second.
+PACE_SAMPLE_SECONDS: Final = 0.03
+IDLE_RATE_MAX: Final = 50.0
+BUSY_RATE: Final = 500.0
+BUSY_PAUSE_FACTOR: Final = 4.0  # At BUSY_RATE and above, a backup works for a fifth of the time.
+PAUSE_SECONDS_MAX: Final = 2.0
+
+
+def call_pd(database: KvDatabase, message: Any) -> Coro[Any]:
+    """Send a request to the placement driver, and return its reply. Raises Unavailable or BackupError."""
+    reply = yield from database.router.call_pd(message, database.timeout)
+    if reply is None:
+        raise Unavailable(f"the placement driver did not respond in time; {QUORUM_HINT}")
+    if type(reply) is Refused:
+        raise BackupError(reply.reason)
+    return reply
+
+
+def closed_timestamp(database: KvDatabase) -> Coro[int]:
+    """Return a read timestamp that covers every acknowledged write, and that is no transaction's start_ts (rule C1)."""
+    timestamp = yield from database.router.get_timestamps(1, database.timeout)
+    if timestamp is None:
+        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    return timestamp - 1
+
+
+class GcHold:
+    """The hold of the backup with this id (rule F6).
+
+    Failing to write it is no error, because the next renewal may succeed. Each page checks the safe point, and a backup
+    without a hold therefore either is correct or fails.
+    """
+
+    def __init__(self, database: KvDatabase, backup_id: str) -> None:
+        self._database = database.with_keyspace(SYSTEM_SPACE)
+        self._key = HOLDS_START + backup_id.encode()
+        self._renew_at = inf
+        self._hold = Hold(0, 0)
+
+    def take(self, timestamp: int, seconds: int = HOLD_SECONDS) -> Coro[bool]:
+        """Keep the history from `timestamp` on for at least `seconds`. Returns whether that was acknowledged."""
+        self._hold, self._renew_at = Hold(timestamp, seconds), self._database.context.clock() + RENEW_SECONDS
+        try:
+            yield from self._database.put(self._key, self._hold.encode())
+        except (Aborted, OutcomeUnknown, Unavailable):
+            return False
+        return True
+
+    def renew_if_due(self) -> Coro[None]:
+        """Write the hold again, if that was last tried RENEW_SECONDS ago."""
+        if self._database.context.clock() >= self._renew_at:
+            yield from self.take(self._hold.timestamp, self._hold.seconds)
+
+    def release(self) -> Coro[None]:
+        """Delete the hold, or else leave it to expire."""
+        self._database.timeout = RELEASE_TIMEOUT_SECONDS
+        with suppress(Aborted, OutcomeUnknown, Unavailable):
+            yield from self._database.delete(self._key)
+
+
+def fetch_timeline(
+    database: KvDatabase, after: int, read_ts: int, wall_clock: Callable[[], float]
+) -> Coro[tuple[Period, ...]]:
+    """Return the known periods with timestamps in [after, read_ts], in ascending order.
+
+    The oracle's samples are about a second apart, but exist only in the memory of its leader, for the last 4,096
+    seconds with activity. The samples of garbage collection fill the rest more coarsely.
+    """
+    reply = yield from call_pd(database, GetTimeline())
+    now = wall_clock()
+    periods = [(round(now - start, 3), round(now - end, 3), timestamp) for start, end, timestamp in reply.periods]
+    samples = yield from read_samples(database.with_keyspace(SYSTEM_SPACE))
+    periods += [(each.time, each.time, each.timestamp - 1) for each in samples]
+    return tuple(sorted(each for each in periods if after <= each[2] <= read_ts and min(each) >= 0))
+
+
+def plan_streams(database: KvDatabase) -> Coro[list[Span]]:
+    """Divide all keys into a few spans with about the same number of ranges, which can be read in parallel."""
+    starts, key = {MIN_KEY}, MIN_KEY
+    while key is not None:
+        page = yield from call_pd(database, ListRanges(key, RANGES_PER_PAGE))
+        starts.update(each.descriptor.start for each in page.ranges)
+        key = page.resume_key
+    ordered, count = sorted(starts), min(STREAMS_MAX, len(starts))
+    return list(pairwise([*(ordered[index * len(ordered) // count] for index in range(count)), MAX_KEY]))
+
+
+class SpanReader:
+    """The pages of some ascending spans, with the versions that `ExportVersions` selects."""
+
+    def __init__(self, database: KvDatabase, spans: Sequence[Span], after: int, read_ts: int) -> None:
+        self._database = database
+        self._requests = deque(ExportVersions(start, end, after, read_ts, 0) for start, end in spans)
+
+    @property
+    def done(self) -> bool:
+        """Whether all pages have been read."""
+        return not self._requests
+
+    def next_page(self) -> Coro[ExportResponse]:
+        """Read the next page, which may be empty. Raises HistoryCollected or Unavailable."""
+        request, timeout = self._requests[0], PAGE_TIMEOUT_FACTOR * self._database.timeout
+        result = yield from self._database.router.call(request.start, request, timeout)
+        page = result.reply
+        if type(page) is BelowSafePoint:
+            raise HistoryCollected(page.safe_point)
+        if type(page) is not ExportResponse:
+            raise read_error(result)
+        self._requests.popleft()
+        if page.resume_key < request.end:
+            self._requests.appendleft(request.replace(start=page.resume_key, start_ts=page.resume_ts))
+        return page
+
+
+class Exporter:
+    """The pages of one backup. With `throttle`, it reads one page at a time and pauses while other clients work."""
+
+    def __init__(
+        self, database: KvDatabase, streams: Sequence[Span], after: int, read_ts: int, hold: GcHold, throttle: bool
+    ) -> None:
+        self._database, self._hold, self._throttle = database, hold, throttle
+        self._readers = [SpanReader(database, spans_without(*each, NOT_BACKED_UP), after, read_ts) for each in streams]
+        self._sampled_ts = read_ts + 1
+        self._sampled_at = self._resumed_at = database.context.clock()
+        self._is_busy = False
+        self.bytes_read = 0
+
+    @property
+    def done(self) -> bool:
+        """Whether all pages have been read."""
+        return all(each.done for each in self._readers)
+
+    def next_pages(self) -> Coro[list[tuple[int, tuple[Version, ...]]]]:
+        """Read some pages, and return each with the index of its stream. Raises HistoryCollected or Unavailable."""
+        yield from self._hold.renew_if_due()
+        if self._throttle:
+            yield from self._pause()
+        indexes = [index for index, reader in enumerate(self._readers) if not reader.done]
+        indexes = indexes[:1] if self._is_busy else indexes
+        pages = yield from Gather(tuple([self._readers[index].next_page() for index in indexes]))
+        self.bytes_read += sum(page.size for page in pages)
+        return [(index, page.versions) for index, page in zip(indexes, pages, strict=True)]
+
+    def _pause(self) -> Coro[None]:
+        """Sleep in proportion to the work since the last pause, and to the activity of other clients."""
+        clock = self._database.context.clock
+        now = clock()
+        if now - self._resumed_at < PACE_SAMPLE_SECONDS:
+            return
+        timestamp = yield from self._database.router.get_timestamps()
+        if timestamp is not None:
+            rate = ((timestamp - self._sampled_ts) // TIMESTAMP_STEP - 1) / (now - self._sampled_at)
+            self._sampled_ts, self._sampled_at, self._is_busy = timestamp, now, rate > IDLE_RATE_MAX
+            if self._is_busy:
+                factor = BUSY_PAUSE_FACTOR * min(1.0, rate / BUSY_RATE)
+                yield Sleep(min(PAUSE_SECONDS_MAX, factor * (now - self._resumed_at)))
+        self._resumed_at = clock()

@@ -1,0 +1,179 @@
+"""The manifest, which describes one backup and completes it, and the error for every problem with a backup."""
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from hashlib import sha256
+from typing import Annotated, Final, Literal
+
+import msgspec
+
+from argosy.node.base.errors import ArgosyError, public
+from argosy.node.base.terminal import escape_control_chars
+from argosy.ranges.placement.protocol.access import AccessRules, Grant, User
+from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
+
+FORMAT_VERSION: Final = 1
+MANIFEST_BYTES_MAX: Final = 16 << 20
+FILES_MAX: Final = 64
+_MAGIC: Final = b"argosy backup "
+
+Id = Annotated[str, msgspec.Meta(pattern="^[0-9a-f]{32}\\Z")]
+Count = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
+WallTime = Annotated[float, msgspec.Meta(ge=0, le=1e11)]  # Seconds since 1970.
+# The timestamp at which the data was as it is from the first time to the second.
+Period = tuple[WallTime, WallTime, Count]
+
+
+@public
+class BackupError(ArgosyError):
+    """A backup cannot be written or restored, or is damaged. The message says what to do."""
+
+
+def damaged(path: object, problem: object) -> BackupError:
+    """Return the error for a file that is not as a backup wrote it."""
+    text = f"{path} is damaged: {problem}; use another copy of it, or a backup that does not depend on it"
+    return BackupError(escape_control_chars(text))
+
+
+@dataclass(frozen=True, slots=True)
+class BackupInfo:
+    """The summary of one backup.
+
+    `number` identifies it within its directory. `base` is the number of the backup that it extends, or None for a full
+    backup. `rows` includes the older versions and deletions in an incremental backup. `size` is its bytes on disk.
+    """
+
+    number: int
+    base: int | None
+    timestamp: int
+    time: datetime
+    rows: int
+    size: int
+    cluster_id: str
+
+
+class DataFile(msgspec.Struct, frozen=True):
+    """The length, number of versions and checksum of one data file. Its name follows from its position."""
+
+    size: Count
+    rows: Count
+    sha256: str
+
+
+class StoredGrant(msgspec.Struct, frozen=True):
+    """One role of a user."""
+
+    role: Literal["admin", "write", "read"]
+    scope: Literal["all", "prefix", "sql"]
+    prefix: bytes
+
+
+class StoredUser(msgspec.Struct, frozen=True):
+    """A user, with the SCRAM verifier of its password or an empty string."""
+
+    name: str
+    verifier: str
+    grants: tuple[StoredGrant, ...]
+
+
+def stored_users(rules: AccessRules) -> tuple[StoredUser, ...]:
+    """Return the users of a cluster in the form of a manifest."""
+    return tuple(
+        StoredUser(
+            user.name, user.verifier, tuple(StoredGrant(each.role, each.scope, each.prefix) for each in user.grants)
+        )
+        for user in rules.users
+    )
+
+
+class Manifest(msgspec.Struct, frozen=True):
+    """The description of one backup. `base_id` is None and `after` is 0 for a full backup."""
+
+    id: Id
+    number: Count
+    cluster_id: Id
+    base_id: Id | None
+    after: Count
+    timestamp: Count
+    time: WallTime
+    settings: dict[str, int | bool]
+    access_control: bool
+    users: tuple[StoredUser, ...]
+    files: Annotated[tuple[DataFile, ...], msgspec.Meta(max_length=FILES_MAX)]
+    timeline: tuple[Period, ...]
+
+    @property
+    def size(self) -> int:
+        """The bytes of the data files."""
+        return sum(each.size for each in self.files)
+
+    def info(self) -> BackupInfo:
+        """Return the summary for users."""
+        base, rows = None if self.base_id is None else self.number - 1, sum(each.rows for each in self.files)
+        return BackupInfo(self.number, base, self.timestamp, as_datetime(self.time), rows, self.size, self.cluster_id)
+
+    def cluster_settings(self) -> ClusterSettings:
+        """Return the settings, with the defaults for those that the backup lacks. Raises ValueError."""
+        values = [self.settings.get(name, default) for name, default in NEW_CLUSTER_SETTINGS.as_dict().items()]
+        settings = msgspec.convert([ClusterSettings.__struct_config__.tag, *values], ClusterSettings)
+        settings.check()
+        if max(values) >= 1 << 63:
+            raise ValueError("a setting is too large")
+        return settings
+
+    def added_to(self, rules: AccessRules) -> AccessRules:
+        """Return the next version of a cluster's rules, with the users that they lack. Raises ValueError."""
+        users = {user.name: user for user in rules.users}
+        number = rules.last_number
+        for user in self.users:
+            if user.name not in users:
+                number += 1
+                grants = tuple(Grant(each.role, each.scope, each.prefix) for each in user.grants)
+                users[user.name] = User(user.name, number, grants, user.verifier)
+        ordered = tuple(users[name] for name in sorted(users))
+        rules = AccessRules(rules.version + 1, rules.enabled or self.access_control, ordered, number)
+        rules.check()
+        return rules
+
+    def without_timeline(self) -> "Manifest":
+        """Return a copy that is small enough to keep for every backup of a long chain."""
+        return msgspec.structs.replace(self, timeline=())
+
+    def encode(self) -> bytes:
+        """Return the content of the file."""
+        body = msgspec.json.encode(self) + b"\n"
+        return b"%s%d %s\n%s" % (_MAGIC, FORMAT_VERSION, sha256(body).hexdigest().encode(), body)
+
+
+def decode_manifest(content: bytes, path: object) -> Manifest:
+    """Decode and validate the content of the file at `path`. Raises `BackupError`."""
+    header, _, body = content.partition(b"\n")
+    version, _, checksum = header.removeprefix(_MAGIC).partition(b" ")
+    if not header.startswith(_MAGIC) or not version.isdigit() or len(version) > 9:
+        raise damaged(path, "it is not the manifest of an Argosy backup")
+    if version != b"%d" % FORMAT_VERSION:
+        raise BackupError(
+            f"{escape_control_chars(str(path))} has backup format {int(version)}, but this version of Argosy reads "
+            f"format {FORMAT_VERSION}; use the version that wrote it, or a newer one"
+        )
+    if checksum != sha256(body).hexdigest().encode():
+        raise damaged(path, "its checksum is wrong")
+    try:
+        manifest = msgspec.json.decode(body, type=Manifest)
+        manifest.cluster_settings()
+        manifest.added_to(AccessRules())
+    except (msgspec.MsgspecError, ValueError, RecursionError) as error:
+        raise damaged(path, error) from error
+    if manifest.after >= manifest.timestamp or (manifest.base_id is None) != (manifest.after == 0):
+        raise damaged(path, "its timestamps contradict each other")
+    return manifest
+
+
+def as_datetime(seconds: float) -> datetime:
+    """Convert seconds since 1970 to a time in UTC."""
+    return datetime.fromtimestamp(seconds, UTC)
+
+
+def format_time(time: datetime) -> str:
+    """Format a time in a form that `argosy restore --time` accepts."""
+    return time.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -1,0 +1,217 @@
+"""The jobs that check a chain of backups, and load it into an empty cluster.
+
+A marker in the placement driver says that the restore is unfinished. It names the source and timestamp, so that only
+the same restore may be repeated over the rows, and the attempt, so that a repetition stops an earlier attempt.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from typing import Final
+
+from argosy.backup.export import SpanReader, call_pd, closed_timestamp
+from argosy.backup.jobs import Job, Progress
+from argosy.backup.manifest import BackupError, Manifest
+from argosy.backup.merge import (
+    ROW_OVERHEAD_BYTES,
+    AttachedVersions,
+    Spool,
+    merge_streams,
+    visible_versions,
+    without_attached,
+)
+from argosy.backup.repository import Repository, StrPath, file_errors
+from argosy.backup.scope import ATTACHMENTS, NOT_RESTORED, spans_without
+from argosy.backup.selection import RestoreTarget, select_target
+from argosy.backup.verify import checked_blocks
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import MAX_KEY, SYSTEM_SPACE, format_range_key, is_valid_key
+from argosy.ranges.base.timestamp import LOGICAL_BITS
+from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
+from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestoreMarker
+from argosy.ranges.placement.protocol.messages import SetSettings
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.evaluation.export import Version
+from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
+
+CHUNK_BYTES: Final = 32 << 20  # The memory of one chunk. The pipeline of writes drains after each.
+DATA_START: Final = bytes((SYSTEM_SPACE[0] + 1,))  # An empty cluster may have system keys.
+_SOURCE_BYTES: Final = 24  # A marker starts with the cluster id and the timestamp of the source.
+_SPACES_WITH_EXCLUSIONS: Final = frozenset(start[0] for start, _ in NOT_RESTORED)
+
+Chunk = tuple[bytes, list[tuple[bytes, bytes]]]  # A key space, and rows within it.
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreInfo:
+    """The result of a restore, which wrote `rows` rows as of `timestamp` from the backup numbered `backup`.
+
+    After a restore to a wall-clock time, the data may be up to `precision` seconds older than that time.
+    """
+
+    backup: int
+    timestamp: int
+    precision: float
+    rows: int
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreOptions:
+    """The arguments of `Database.restore`."""
+
+    at: int | datetime | None
+    backup: int | None
+    timestamp_gap: int
+    keep_settings: bool
+    progress: Progress
+
+    def __post_init__(self) -> None:
+        if type(self.timestamp_gap) is not int or self.timestamp_gap < 0:
+            raise BadInput(f"timestamp_gap must be an integer, 0 or more, not {self.timestamp_gap!r}")
+
+
+def restore_job(database: KvDatabase, source: StrPath, options: RestoreOptions) -> Job[RestoreInfo]:
+    """Check the cluster and the backup, and only then load it."""
+    with ExitStack() as resources:
+        restore = Restore(source, options, resources)
+        yield from restore.select()
+        yield restore.check_cluster(database)  # The refusal should not have to wait for a long verification.
+        yield from restore.verify()
+        return (yield from restore.load(database))
+
+
+class Restore:
+    """One restore. Run `select`, `verify` and `load` in that order. `resources` owns its files and its thread."""
+
+    _target: RestoreTarget
+
+    def __init__(self, source: StrPath, options: RestoreOptions, resources: ExitStack) -> None:
+        self._repository, self._options, self._resources = Repository(source), options, resources
+        self._attached = AttachedVersions(resources)
+        self._floor = self._bytes_read = self._total_bytes = 0
+
+    def select(self) -> Job[None]:
+        """Find the chain and the timestamp."""
+        options = self._options
+        self._target = yield partial(select_target, self._repository, options.at, options.backup)
+        self._total_bytes = sum(each.size for each in self._target.chain)
+        self._floor = (self._target.newest_ts >> LOGICAL_BITS) + 1 + options.timestamp_gap
+        if self._floor > RESTORE_FLOOR_MAX:
+            raise BackupError(
+                f"the timestamp gap is {self._floor - RESTORE_FLOOR_MAX} too large for a backup at timestamp "
+                f"{self._target.newest_ts}; pass a smaller --timestamp-gap"
+            )
+
+    def verify(self) -> Job[None]:
+        """Check every file of the chain, and collect its attachment rows on the way."""
+        blocks, done = checked_blocks(self._repository, self._target.chain), 0
+        while size := (yield partial(self._verify_block, blocks)):
+            done += size
+            self._options.progress("verifying", done, self._total_bytes)
+
+    def _verify_block(self, blocks: Iterator[tuple[list[Version], int]]) -> int:
+        (versions, size), (start, end) = next(blocks, ([], 0)), ATTACHMENTS
+        if versions and versions[0][0] < end and start <= versions[-1][0]:
+            with file_errors("write", "a temporary file"):
+                for key, commit_ts, value in versions:
+                    if start <= key < end and value is not None and is_valid_key(value):
+                        self._attached.add(value, commit_ts)
+        return size
+
+    def _source_id(self) -> bytes:
+        return bytes.fromhex(self._target.chain[-1].cluster_id) + self._target.timestamp.to_bytes(8, "big")
+
+    def check_cluster(self, database: KvDatabase) -> Coro[bytes]:
+        """Return the cluster's marker. Raises `BackupError` unless it is empty or holds a part of this restore."""
+        marker: bytes = (yield from call_pd(database, GetClusterStatus())).restore_marker
+        if marker and marker[:_SOURCE_BYTES] != self._source_id():
+            raise BackupError(
+                f"the target holds an unfinished restore of cluster {marker[:16].hex()}; finish that one with --time "
+                f"{int.from_bytes(marker[16:_SOURCE_BYTES], 'big')}, or restore into a new cluster"
+            )
+        read_ts = yield from closed_timestamp(database)
+        reader = SpanReader(database, spans_without(DATA_START, MAX_KEY, NOT_RESTORED), 0, read_ts)
+        while not marker and not reader.done:
+            if versions := (yield from reader.next_page()).versions:
+                raise BackupError(
+                    f"the target is not empty: it holds the key {format_range_key(versions[0][0])}; a restore never "
+                    "overwrites data, so use a new cluster or directory"
+                )
+        if database.router.cluster.hex() == self._target.chain[-1].cluster_id:
+            raise BackupError("the target is the cluster that was backed up; restore into a new cluster or directory")
+        return marker
+
+    def _access_rules(self, database: KvDatabase) -> Coro[AccessRules]:
+        rules = yield from call_pd(database, GetAccessRules())
+        try:
+            return self._target.chain[-1].added_to(rules)
+        except ValueError as error:
+            raise BackupError(f"the backup's users cannot be added to those of the target: {error}") from error
+
+    def load(self, database: KvDatabase) -> Job[RestoreInfo]:
+        """Mark the cluster, advance its oracle, write the users, settings and rows, and remove the marker."""
+        target, marker, rows = self._target, self._source_id() + os.urandom(8), 0
+        expected, rules = (yield self.check_cluster(database)), (yield self._access_rules(database))
+        yield call_pd(database, SetRestoreMarker(expected, marker, self._floor))
+        if rules.users:  # The users come first, so that the rows are never less protected than in the backup.
+            yield call_pd(database, SetAccessRules(rules))
+        if not self._options.keep_settings:
+            yield call_pd(database, SetSettings(target.chain[-1].cluster_settings()))
+        chunks = _chunks(self._rows())
+        # A thread prepares the next chunk while the cluster writes this one.
+        with ThreadPoolExecutor(1, "argosy-restore") as thread:
+            upcoming = thread.submit(self._next_chunk, chunks)
+            while (chunk := (yield upcoming.result)) is not None:
+                done, upcoming = self._bytes_read, thread.submit(self._next_chunk, chunks)
+                yield call_pd(database, SetRestoreMarker(marker, marker, 0))  # Another attempt may have taken over.
+                rows += yield database.with_keyspace(chunk[0]).bulk_load(chunk[1])
+                self._options.progress("restoring", done, self._total_bytes)
+        yield call_pd(database, SetRestoreMarker(marker, b"", 0))
+        return RestoreInfo(target.chain[-1].number, target.timestamp, target.precision, rows)
+
+    def _next_chunk(self, chunks: Iterator[Chunk]) -> Chunk | None:
+        with file_errors("write", "a temporary file"):
+            return next(chunks, None)
+
+    def _versions(self, manifest: Manifest) -> Iterator[Version]:
+        for versions, size in self._repository.blocks(manifest):
+            self._bytes_read += size
+            yield from versions
+
+    def _rows(self) -> Iterator[Version]:
+        """Yield the rows to write. The SQL catalog and system keys come last, so that no table appears half filled."""
+        merged = merge_streams([self._versions(each) for each in reversed(self._target.chain)], self._resources)
+        catalog, system = Spool(self._resources), Spool(self._resources)
+        for version in without_attached(visible_versions(merged, self._target.timestamp), self._attached.by_key()):
+            key = version[0]
+            if key[0] in _SPACES_WITH_EXCLUSIONS and any(start <= key < end for start, end in NOT_RESTORED):
+                continue
+            if key < DATA_START:
+                system.add(version)
+            elif key.startswith(SQL_CATALOG_PREFIX):
+                catalog.add(version)
+            else:
+                yield version
+        yield from catalog.read()
+        yield from system.read()
+
+
+def _chunks(versions: Iterable[Version]) -> Iterator[Chunk]:
+    """Group rows into chunks of ascending keys that each lie in one key space."""
+    rows: list[tuple[bytes, bytes]] = []
+    previous, size = b"\x00", 0
+    for key, _, value in versions:
+        if rows and (size >= CHUNK_BYTES or key[0] != previous[0] or key < previous):
+            yield previous[:1], rows
+            rows, size = [], 0
+        value = value or b""
+        rows.append((key[1:], value))
+        previous, size = key, size + len(key) + len(value) + ROW_OVERHEAD_BYTES
+    if rows:
+        yield previous[:1], rows

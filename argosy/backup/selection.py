@@ -1,0 +1,90 @@
+"""The choice of the chain and the timestamp that a restore uses."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from datetime import datetime
+from typing import NamedTuple
+
+from argosy.backup.manifest import BackupError, Manifest, Period
+from argosy.backup.repository import Repository
+from argosy.backup.verify import check_number
+from argosy.txn.protocol.errors import BadInput, BadType
+
+
+class RestoreTarget(NamedTuple):
+    """The backups to read, oldest first, and the timestamp with its precision in seconds.
+
+    `newest_ts` is the timestamp of the cluster's newest backup, up to which it is known to have issued versions.
+    """
+
+    chain: list[Manifest]
+    timestamp: int
+    precision: float
+    newest_ts: int
+
+
+def select_target(repository: Repository, at: object, backup: object) -> RestoreTarget:
+    """Return the target for a timestamp or time `at`, for the number `backup`, or else for the newest backup."""
+    if at is not None and backup is not None:
+        raise BadInput("a restore takes either `at` or `backup`, not both")
+    if at is not None and type(at) is not int and not isinstance(at, datetime):
+        raise BadType(f"at must be an integer timestamp or a datetime, not {at!r}")
+    numbers = repository.require_numbers()
+    timestamp: int | None = None
+    precision = 0.0
+    if isinstance(at, datetime):
+        number, timestamp, precision = _find_time(repository, at)
+    elif isinstance(at, int):
+        number, timestamp = _find_timestamp(repository, at), at
+    else:
+        number = numbers[-1] if backup is None else check_number(backup)
+    chain = repository.chain(number)
+    newest_ts = max(each.timestamp for each in _readable(repository) if each.cluster_id == chain[-1].cluster_id)
+    return RestoreTarget(chain, timestamp or chain[-1].timestamp, precision, newest_ts)
+
+
+def _readable(repository: Repository) -> Iterator[Manifest]:
+    """Yield the intact manifests, newest first. A damaged backup must not prevent the restore of an earlier one."""
+    for number in reversed(repository.numbers()):
+        with suppress(BackupError):
+            yield repository.manifest(number)
+
+
+def _find_timestamp(repository: Repository, timestamp: int) -> int:
+    for each in _readable(repository):
+        if timestamp == each.timestamp or 0 < each.after < timestamp < each.timestamp:
+            return each.number
+    raise _not_covered(repository, f"timestamp {timestamp}")
+
+
+def _find_time(repository: Repository, at: datetime) -> tuple[int, int, float]:
+    """Return the backup, timestamp and precision for a time. A time without a zone is local."""
+    try:
+        time = at.timestamp()
+    except (ValueError, OverflowError):
+        time = -1.0
+    later: Manifest | None = None
+    for each in _readable(repository):
+        if abs(time - each.time) < 0.0011:  # Listings show whole milliseconds.
+            return each.number, each.timestamp, 0.0
+        if later is not None and later.base_id == each.id and each.time < time < later.time:
+            periods = [period for period in later.timeline if each.timestamp <= period[2] <= later.timestamp]
+            return later.number, *timestamp_at([(each.time, each.time, each.timestamp), *periods], time)
+        later = each
+    raise _not_covered(repository, at.isoformat())
+
+
+def timestamp_at(periods: Iterable[Period], time: float) -> tuple[int, float]:
+    """Return the newest timestamp that is known not to be later than `time`, and by how many seconds it may be earlier.
+
+    At least one period must start at or before `time`.
+    """
+    timestamp, end = max((timestamp, end) for start, end, timestamp in periods if start <= time)
+    return timestamp, max(0.0, time - end)
+
+
+def _not_covered(repository: Repository, what: str) -> BackupError:
+    return BackupError(
+        f"no intact backup in {repository.name} covers {what}; a chain covers the time from its full backup to its "
+        "last incremental one, as `argosy backup list` shows"
+    )

@@ -1,0 +1,65 @@
+"""The listing of backups, and the check of every byte and row in them."""
+
+from collections.abc import Iterator, Sequence
+
+from argosy.backup.jobs import Progress, ignore_progress
+from argosy.backup.manifest import BackupInfo, Manifest, damaged
+from argosy.backup.repository import Repository, StrPath
+from argosy.ranges.base.config import VALUE_BYTES_MAX
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SHORT_KEY_BYTES_MAX, is_valid_key
+from argosy.txn.evaluation.export import Version
+from argosy.txn.protocol.errors import BadType
+
+
+def list_backups(source: StrPath) -> list[BackupInfo]:
+    """Return the backups in the directory `source`, oldest first. Only their manifests are read.
+
+    Raises `BackupError` if there is none, or if a manifest is damaged.
+    """
+    repository = Repository(source)
+    return [repository.manifest(number).info() for number in repository.require_numbers()]
+
+
+def verify_backup(source: StrPath, *, backup: int | None = None, progress: Progress | None = None) -> list[BackupInfo]:
+    """Check all backups in the directory `source`, or the one numbered `backup` and those that it depends on.
+
+    Returns the checked backups, oldest first. Raises `BackupError` for the first damage. No cluster is needed.
+    """
+    repository = Repository(source)
+    numbers = repository.require_numbers()
+    manifests: list[Manifest] = []
+    for number in reversed(numbers) if backup is None else [check_number(backup)]:
+        if not manifests or number < manifests[0].number:
+            manifests[:0] = repository.chain(number)
+    done, total = 0, sum(each.size for each in manifests)
+    for _, size in checked_blocks(repository, manifests):
+        done += size
+        (progress or ignore_progress)("verifying", done, total)
+    return [each.info() for each in manifests]
+
+
+def check_number(backup: object) -> int:
+    """Return the number of a backup. Raises BadType."""
+    if type(backup) is not int:
+        raise BadType(f"backup must be the number of a backup, not {backup!r}")
+    return backup
+
+
+def checked_blocks(repository: Repository, manifests: Sequence[Manifest]) -> Iterator[tuple[list[Version], int]]:
+    """Yield the versions and stored size of all blocks, after checking that a cluster could have produced them."""
+    for manifest in manifests:
+        after, newest, is_full = manifest.after, manifest.timestamp, manifest.base_id is None
+        previous_key, previous_ts = MIN_KEY, newest + 1
+        for versions, size in repository.blocks(manifest):
+            for key, commit_ts, value in versions:
+                if (
+                    not (previous_key < key < MAX_KEY or (key == previous_key and commit_ts < previous_ts))
+                    or not after < commit_ts <= newest
+                    or (is_full if value is None else len(value) > VALUE_BYTES_MAX)
+                    or (len(key) > SHORT_KEY_BYTES_MAX and not is_valid_key(key))
+                ):
+                    raise damaged(
+                        repository.directory(manifest.number), f"the row {key[:60]!r} is invalid or misplaced"
+                    )
+                previous_key, previous_ts = key, commit_ts
+            yield versions, size

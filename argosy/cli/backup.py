@@ -1,0 +1,245 @@
+"""The commands `argosy backup`, `argosy restore` and `argosy compact`."""
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+import click
+
+import argosy
+from argosy.api.backup_methods import TIMESTAMP_GAP
+from argosy.backup.manifest import BackupError, BackupInfo, format_time
+from argosy.cli.support import output
+from argosy.cli.support.options import (
+    COUNT_TYPE,
+    ID_TYPE,
+    OPEN_DATA_HELP,
+    StrictFloatRange,
+    json_option,
+    target_options,
+)
+from argosy.cli.support.progress import stage_progress
+from argosy.cli.support.target import Target
+from argosy.node.base.terminal import escape_control_chars
+from argosy.runtime.attach import is_running
+from argosy.txn.gc.holds import HOLD_SECONDS_MAX
+from argosy.txn.protocol.config import RETENTION_SECONDS
+
+COLUMNS = ("backup", "kind", "time", "timestamp", "rows", "size", "cluster")
+DIRECTORY_TYPE = click.Path(file_okay=False)
+
+
+class _BackupGroup(click.Group):
+    """A group that runs `create` if its first argument names no other command."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Insert the default command."""
+        if args and args[0] not in (*self.commands, *ctx.help_option_names):
+            args = ["create", *args]
+        return super().parse_args(ctx, args)
+
+
+@contextmanager
+def _one_line_errors() -> Iterator[None]:
+    try:
+        yield
+    except BackupError as error:
+        raise click.ClickException(str(error)) from error
+
+
+@click.group("backup", cls=_BackupGroup, subcommand_metavar="DEST | COMMAND [ARGS]...")
+def backup_command() -> None:
+    """Back up a cluster or a data directory, and list or verify backups.
+
+    `argosy backup DEST` is short for `argosy backup create DEST`. The first backup in DEST is full, and later ones are
+    incremental.
+
+    \b
+      argosy backup /backups/main --connect 10.0.0.1:4480
+      argosy backup /backups/main --data ./data --full
+      argosy backup verify /backups/main
+    """
+
+
+@backup_command.command("create", short_help="Write a backup to the directory DEST.")
+@click.argument("destination", metavar="DEST", type=DIRECTORY_TYPE)
+@click.option("--full", is_flag=True, help="Start a new chain, even if DEST has a backup to extend.")
+@click.option(
+    "--keep-history",
+    default=0,
+    metavar="SECONDS",
+    type=click.IntRange(0, HOLD_SECONDS_MAX),
+    help="Keep what the next incremental backup needs for this long, even beyond the retention period.",
+)
+@click.option("--no-throttle", is_flag=True, help="Read at full speed even while other clients are busy.")
+@json_option
+@target_options(OPEN_DATA_HELP)
+def create_command(
+    target: Target, destination: str, full: bool, keep_history: int, no_throttle: bool, as_json: bool
+) -> None:
+    """Write a consistent backup of all keys, SQL tables and settings to the directory DEST.
+
+    The database stays in use. The first backup in DEST is full, and each later one holds the changes since the last.
+    """
+    with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(output.format_size) as progress:
+        info = db.backup(destination, full=full, keep_history=keep_history, throttle=not no_throttle, progress=progress)
+    if as_json:
+        output.print_json(_backup_json(info))
+    else:
+        content = f"{output.format_count(info.rows, 'row')}, {output.format_size(info.size)}"
+        print(f"backup {info.number} ({_kind(info)}) at timestamp {info.timestamp}: {content}")
+
+
+@backup_command.command("list")
+@click.argument("source", type=DIRECTORY_TYPE)
+@json_option
+def list_command(source: str, as_json: bool) -> None:
+    """List the backups in the directory SOURCE."""
+    with _one_line_errors():
+        backups = argosy.list_backups(source)
+    if as_json:
+        output.print_json([_backup_json(each) for each in backups])
+        return
+    rows = [
+        (
+            each.number,
+            _kind(each),
+            format_time(each.time),
+            each.timestamp,
+            each.rows,
+            output.format_size(each.size),
+            each.cluster_id[:8],
+        )
+        for each in backups
+    ]
+    output.console().print(output.make_table(output.format_count(len(backups), "backup"), COLUMNS, rows))
+
+
+@backup_command.command("verify", short_help="Check the backups in the directory SOURCE.")
+@click.argument("source", type=DIRECTORY_TYPE)
+@click.option("--backup", metavar="NUMBER", type=ID_TYPE, help="Check only this backup and those that it extends.")
+@json_option
+def verify_command(source: str, backup: int | None, as_json: bool) -> None:
+    """Check every checksum and row of the backups in SOURCE. The exit status is 1 if one is damaged."""
+    with _one_line_errors(), stage_progress(output.format_size) as progress:
+        backups = argosy.verify_backup(source, backup=backup, progress=progress)
+    if as_json:
+        output.print_json([_backup_json(each) for each in backups])
+    else:
+        print(f"intact: {_totals(backups)}")
+
+
+def _totals(backups: Sequence[BackupInfo]) -> str:
+    rows, size = sum(each.rows for each in backups), sum(each.size for each in backups)
+    count = output.format_count
+    return f"{count(len(backups), 'backup')}, {count(rows, 'row')}, {output.format_size(size)}"
+
+
+def _kind(info: BackupInfo) -> str:
+    return "full" if info.base is None else "incremental"
+
+
+def _backup_json(info: BackupInfo) -> dict[str, Any]:
+    return {
+        "backup": info.number,
+        "kind": _kind(info),
+        "base": info.base,
+        "timestamp": info.timestamp,
+        "time": format_time(info.time),
+        "rows": info.rows,
+        "bytes": info.size,
+        "cluster_id": info.cluster_id,
+    }
+
+
+def _parse_time(context: click.Context, option: click.Parameter, text: str | None) -> int | datetime | None:
+    try:
+        return None if text is None else int(text) if text.isdecimal() else datetime.fromisoformat(text)
+    except ValueError:
+        raise click.BadParameter(f"{text!r} is neither a timestamp nor a time such as 2030-01-31T14:05:00Z") from None
+
+
+@click.command("restore")
+@click.argument("source", type=DIRECTORY_TYPE)
+@click.option("--backup", metavar="NUMBER", type=ID_TYPE, help="Restore this backup instead of the newest one.")
+@click.option(
+    "--time",
+    "at",
+    metavar="TIME",
+    callback=_parse_time,
+    help="Restore the data as of a timestamp, or of a time such as 2030-01-31T14:05:00Z (local if it has no zone).",
+)
+@click.option(
+    "--timestamp-gap",
+    default=TIMESTAMP_GAP,
+    type=COUNT_TYPE,
+    show_default=True,
+    help="Skip this many timestamps after the newest backup.",
+)
+@click.option("--keep-settings", is_flag=True, help="Keep the target's cluster settings instead of the backup's.")
+@json_option
+@target_options("Create this data directory, or restore into the empty node that is running on it.")
+def restore_command(target: Target, source: str, as_json: bool, **options: Any) -> None:
+    """Restore a backup from the directory SOURCE into an empty cluster or a new data directory.
+
+    The backup is verified before anything is written, and a target that holds data is refused. After an interruption,
+    run the same command again.
+    """
+    if options["at"] is not None and options["backup"] is not None:
+        raise click.UsageError("--time and --backup cannot be combined; each selects what to restore")
+    with _one_line_errors(), stage_progress(output.format_size) as progress:
+        if target.data is None or _has_running_node(Path(target.data)):
+            with target.open_database() as db:
+                info = db.restore(source, progress=progress, **options)
+        else:
+            info = argosy.restore(source, target.data, progress=progress, **options)
+    if as_json:
+        result = {"backup": info.backup, "timestamp": info.timestamp, "rows": info.rows}
+        output.print_json(result | {"precision_seconds": round(info.precision, 3)})
+        return
+    print(
+        f"restored {output.format_count(info.rows, 'row')} from backup {info.backup}, as of timestamp {info.timestamp}"
+    )
+    if isinstance(options["at"], datetime):
+        print(f"that is the data of {format_time(options['at'])}, or of at most {info.precision:.1f} s earlier")
+
+
+def _has_running_node(root: Path) -> bool:
+    """Return whether a node runs on the directory, or a cluster of `argosy dev` in it."""
+    return any(os.path.exists(each / "identity") and is_running(each) for each in (root, *root.glob("node[1-9]")))
+
+
+@click.command("compact")
+@click.option("--data", required=True, type=DIRECTORY_TYPE, help="Compact this data directory of a stopped node.")
+@click.option(
+    "--retention-seconds",
+    default=RETENTION_SECONDS,
+    type=StrictFloatRange(0),
+    show_default=True,
+    help="On a single node, remove overwritten and deleted values that are older than this. 0 removes all.",
+)
+@json_option
+def compact_command(data: str, retention_seconds: float, as_json: bool) -> None:
+    """Return the free space in a data directory to the file system.
+
+    The node must be stopped, and the disk needs room for a copy of the live data. It is safe to interrupt or kill the
+    command at any point.
+    """
+    with stage_progress(lambda rows: output.format_count(rows, "row")) as progress:
+        info = argosy.compact(data, retention_seconds=retention_seconds, progress=progress)
+    if as_json:
+        sizes = {"bytes_before": info.size_before, "bytes_after": info.size_after}
+        output.print_json(sizes | {"collected": info.collected, "held": info.held})
+        return
+    before, after = output.format_size(info.size_before), output.format_size(info.size_after)
+    print(f"compacted {escape_control_chars(data)} from {before} to {after}")
+    if not info.collected:
+        print("this node belongs to a cluster, which removes old versions only while it runs")
+    elif info.held:
+        print("a backup's hold kept some old versions; it ends with the next backup, or when it expires")
+    elif retention_seconds:
+        period = output.format_duration(int(min(retention_seconds, 1e12) * 1000))
+        print(f"values overwritten or deleted in the last {period} were kept; --retention-seconds 0 removes them too")

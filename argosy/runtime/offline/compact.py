@@ -1,0 +1,94 @@
+"""`argosy.compact`, which returns the free space in a stopped node's data directory to the file system.
+
+Old versions are removed only by garbage collection through the Raft log, because all replicas must hold the same rows.
+A single node is therefore started privately for one pass. The files of any node are then rewritten.
+"""
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass
+from os import PathLike
+from pathlib import Path
+from typing import Final
+
+from argosy.api.backup_methods import KEEP_EVERYTHING_SECONDS
+from argosy.node.base.clock import wall_time
+from argosy.node.base.coroutine import Coro
+from argosy.node.storage.compaction import compact_files, directory_bytes
+from argosy.node.storage.recovery import open_stopped_node
+from argosy.ranges.base.keys import SYSTEM_SPACE
+from argosy.ranges.placement.metadata.format import CatalogStorage
+from argosy.ranges.placement.recovery.quarantine import affected_groups
+from argosy.runtime.embedded import open_blocking
+from argosy.runtime.local_node import NodeOptions
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.holds import HoldMonitor
+from argosy.txn.gc.safe_point import read_samples
+from argosy.txn.gc.worker import GcWorker
+from argosy.txn.protocol.config import RETENTION_SECONDS, Retention
+from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, Unavailable
+
+TIMEOUT_SECONDS: Final = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class CompactInfo:
+    """The size of the directory in bytes before and after a compaction.
+
+    `collected` is false for a node of a cluster, whose old versions only the running cluster removes. `held` means that
+    a backup's hold kept versions that were older than the retention period.
+    """
+
+    size_before: int
+    size_after: int
+    collected: bool
+    held: bool
+
+
+def compact(
+    directory: str | PathLike[str],
+    *,
+    retention_seconds: float = RETENTION_SECONDS,
+    progress: Callable[[str, int, int], None] | None = None,
+) -> CompactInfo:
+    """Shrink a data directory that is not in use. It is safe to kill the process at any point.
+
+    On a single node, overwritten and deleted values that are older than `retention_seconds` are removed first;
+    0 removes all of them. `progress` is called with the name of the stage, the rows done, and their total or 0.
+
+    Raises `DirectoryError` if the directory is in use, and `DiskError` if it is damaged or the disk has no room for a
+    copy of the live data.
+    """
+    if not isinstance(retention_seconds, (int, float)) or not retention_seconds >= 0:
+        raise BadInput(f"retention_seconds must be a number of seconds, 0 or more, not {retention_seconds!r}")
+    root, report = Path(os.fspath(directory)).absolute(), progress or (lambda stage, done, total: None)
+    with open_stopped_node(root, affected_groups) as node:
+        size_before, own_id = directory_bytes(root), node.identity.node
+        members = {each.node for each in CatalogStorage(node.view).nodes() if each.state != "removed"}
+        is_alone = members == {own_id} and all(each == own_id for each, _ in node.identity.routes)
+    held = False
+    if is_alone:
+        report("collecting garbage", 0, 0)
+        options = NodeOptions(root, retention=Retention(KEEP_EVERYTHING_SECONDS), attachable=False)
+        with open_blocking(options, False, TIMEOUT_SECONDS) as db:
+            held = db.runner.run(_collect(db._core.with_keyspace(SYSTEM_SPACE), retention_seconds))
+    compact_files(root, report)
+    return CompactInfo(size_before, directory_bytes(root), is_alone, held)
+
+
+def _collect(database: KvDatabase, retention_seconds: float) -> Coro[bool]:
+    """Run one pass of garbage collection without pauses (rules F5 and F6). Returns whether a hold limited it."""
+    router = database.router
+    if retention_seconds:
+        samples, cutoff = (yield from read_samples(database)), wall_time() - retention_seconds
+        safe_point = max((each.timestamp for each in samples if each.time <= cutoff), default=0)
+    elif (timestamp := (yield from router.get_timestamps(1, database.timeout))) is not None:
+        safe_point = timestamp
+    else:
+        raise Unavailable(NO_TIMESTAMP_MESSAGE)
+    limit = yield from HoldMonitor(database, wall_time).limit()
+    worker = GcWorker(router, IntentResolver(router), pause_seconds=0.0)
+    if safe_point and not (yield from worker.collect(min(safe_point, limit))):
+        raise Unavailable("garbage collection did not finish, so the files were left as they are; run it again")
+    return limit < safe_point

@@ -1,0 +1,183 @@
+"""Rewrites the files of a stopped node without their free pages, applied log entries and ballast.
+
+The rows and the replica states stay exactly as they are, so a node of a cluster still agrees with its peers. Each file
+is built and synced in a subdirectory, and replaces its original by a rename. After a crash at any point, the directory
+thus holds a valid combination of old and new files.
+"""
+
+import os
+import shutil
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import lmdb
+
+from argosy.node.base.errors import DirectoryError, DiskError
+from argosy.node.base.files import sync_directory
+from argosy.node.protocol.events import GroupRecord, LogRecord, RecoveredLog
+from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone
+from argosy.node.storage.disk.ballast import Ballast
+from argosy.node.storage.disk.data_dir import open_stopped_data_dir
+from argosy.node.storage.disk.integrity import ID_KEY, read_environment_id
+from argosy.node.storage.disk.lmdb_environment import (
+    DATA_FILE,
+    LOG_MAP_DIVISOR,
+    STATE_MAP_DIVISOR,
+    describe_error,
+    map_size,
+    open_environment,
+)
+from argosy.node.storage.integrity.inspection import inspect_state
+from argosy.node.storage.integrity.repair import writer_lock
+from argosy.node.storage.log.store import LogStore
+from argosy.node.storage.log.wal import WAL_FILE, WriteAheadLog
+from argosy.node.storage.state.format import ROWS_TREE, TREES, corruption_error, decode_replica_states
+
+WORK_DIRECTORY: Final = "compacting"
+SMALL_WAL_BYTES: Final = 128 << 10  # The WAL grows again under load.
+BYTES_PER_COMMIT: Final = 16 << 20
+
+Progress = Callable[[str, int, int], None]
+
+
+def directory_bytes(path: Path) -> int:
+    """Return the total size of the files in a data directory, whose two stores may be links to other disks."""
+    files = [*path.iterdir(), *(path / "state").rglob("*"), *(path / "journal").rglob("*")]
+    return sum([each.stat().st_size for each in files if each.is_file()])
+
+
+def compact_files(path: Path, progress: Progress) -> None:
+    """Compact the data directory `path`. Raises `DirectoryError` if it is in use, and otherwise `DiskError`."""
+    directory = open_stopped_data_dir(path)
+    try:
+        if directory.pending_recovery() is not None:
+            raise DirectoryError(f"the recovery of {path} was interrupted: run `argosy recover apply` again first")
+        with writer_lock(directory.state_path):
+            for store in (directory.state_path, directory.log_path):
+                shutil.rmtree(store / WORK_DIRECTORY, ignore_errors=True)
+            inspection = inspect_state(directory.state_path, partial(progress, "checking"))
+            if inspection.problem:  # LMDB would crash on a damaged page, or copy it into a sound-looking tree.
+                raise corruption_error(directory.state_path, inspection.problem)
+            for store in (directory.state_path, directory.log_path):
+                Ballast(store).release()
+            _compact_log(directory.log_path, decode_replica_states(inspection.records.items(), directory.state_path))
+            _compact_state(directory.state_path, inspection.rows, progress)
+    except (lmdb.Error, OSError) as error:
+        raise DiskError(
+            f"{path} could not be compacted: {describe_error(error)}; the data is intact, and compaction needs free "
+            "disk space for one copy of the live data"
+        ) from error
+    finally:
+        directory.close()
+
+
+@contextmanager
+def _work_directory(store: Path) -> Iterator[Path]:
+    path = store / WORK_DIRECTORY
+    path.mkdir(mode=0o700)
+    try:
+        yield path
+    finally:
+        shutil.rmtree(path, ignore_errors=True)
+
+
+def _install(file: Path, store: Path) -> None:
+    """Replace the store's file of the same name. `file` must be durable."""
+    os.replace(file, store / file.name)
+    sync_directory(store)
+
+
+def _compact_state(path: Path, rows: int, progress: Progress) -> None:
+    """Copy the trees in key order. Appending fills every page, whereas LMDB's own compaction keeps half-empty ones."""
+    size = map_size(path, STATE_MAP_DIVISOR)
+    with _work_directory(path) as work:
+        with (
+            open_environment(path, size, max_dbs=len(TREES), readonly=True) as source,
+            open_environment(work, size, max_dbs=len(TREES)) as target,
+        ):
+            for name in TREES:
+                for copied in _copy_tree(source, target, name):
+                    if name == ROWS_TREE:
+                        progress("copying", copied, rows)
+        _install(work / DATA_FILE, path)
+
+
+def _copy_tree(source: Any, target: Any, name: bytes) -> Iterator[int]:
+    """Copy one tree in transactions of bounded size, and yield the number of rows so far after each."""
+    tree, copied = target.open_db(name), 0
+    with source.begin(db=source.open_db(name, create=False)) as reader:
+        cursor = reader.cursor()
+        more = cursor.first()
+        while more:
+            batch, size = [], 0
+            while more and size < BYTES_PER_COMMIT:
+                row = cursor.item()
+                batch.append(row)
+                size += len(row[0]) + len(row[1])
+                more = cursor.next()
+            with target.begin(write=True, db=tree) as writer:
+                _, added = writer.cursor().putmulti(batch, append=True)
+            assert added == len(batch), "the rows of an intact tree must ascend"
+            copied += added
+            yield copied
+
+
+def _compact_log(path: Path, replica_states: Mapping[int, tuple[int, bytes]]) -> None:
+    """Replace the log store by a new one with the same id, which holds only the entries that are not applied yet.
+
+    The new store numbers its records afresh, so neither of its two files fits the other old one. An empty WAL fits
+    both LMDB files, and therefore stands in while they are exchanged.
+    """
+    store_id = read_environment_id(path)
+    if not store_id:
+        return  # The node stopped before it had created its log store.
+    logs = _use_log_store(LogStore(path, lambda _: None), [])
+    records = [_unapplied_part(group_id, log, replica_states.get(group_id)) for group_id, log in logs.items()]
+    with _work_directory(path) as work:
+        new = work / path.name
+        new.mkdir(mode=0o700)
+        with open_environment(new, map_size(new, LOG_MAP_DIVISOR)) as environment, environment.begin(write=True) as txn:
+            txn.put(ID_KEY, store_id)
+        events: list[object] = []
+        _use_log_store(LogStore(new, events.append, wal_bytes=SMALL_WAL_BYTES), records)
+        if _use_log_store(LogStore(new, events.append), []) != _as_logs(records):
+            raise OSError(f"the copy of the Raft log is incomplete {events}")
+        WriteAheadLog(work, store_id, SMALL_WAL_BYTES, must_exist=False).close()
+        for file in (work / WAL_FILE, new / DATA_FILE, new / WAL_FILE):
+            _install(file, path)
+
+
+def _use_log_store(store: LogStore, records: list[GroupRecord]) -> dict[int, RecoveredLog]:
+    """Read a store's logs, append `records`, and close it with all its records in LMDB. Raises `OSError` otherwise."""
+    try:
+        logs = store.recover()
+        if records:
+            store.submit(LogRecord(1, records))
+    finally:
+        store.close()
+    if not store.is_checkpointed:
+        raise OSError("the Raft log could not be written")
+    return logs
+
+
+def _unapplied_part(group_id: int, log: RecoveredLog, state: tuple[int, bytes] | None) -> GroupRecord:
+    """Return a group's log without the entries that its durable state includes.
+
+    A log that a start has yet to reconcile with a snapshot or a split stays as it is.
+    """
+    base, entries = log.base, log.entries
+    if state is not None and not decode_tombstone(state[1]):
+        applied, count = state[0], state[0] - base[0]
+        if 0 < count <= len(entries) and applied != decode_replica_state(state[1])[3].index:
+            base, entries = (applied, entries[count - 1].term), entries[count:]
+    return GroupRecord(group_id, log.hard_state, base[0] + 1, entries, base)
+
+
+def _as_logs(records: list[GroupRecord]) -> dict[int, RecoveredLog]:
+    return {
+        each.group_id: RecoveredLog(each.hard_state or (0, 0, 0), each.base or (0, 0), list(each.entries))
+        for each in records
+    }

@@ -13,6 +13,7 @@ FAMILIES = (
     "suite",
     "key_value",
     "scaling",
+    "balance",
     "resilience",
     "contention",
     "bulk",

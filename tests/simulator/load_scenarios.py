@@ -111,7 +111,7 @@ def skewed_load(seed: int) -> None:
 
     The idle ranges make the counts uneven in a way that disagrees with the load.
     """
-    cluster = LoadedCluster(seed, 5)
+    cluster = LoadedCluster(seed, 5, slowness=0.75 * SLOWNESS)
     for number in range(9):
         cluster.split(b"a%d" % number)
     cluster.world.run(15.0)

@@ -5,6 +5,7 @@
 - `measurement`: the parameters and result rows of those two.
 - `placement`: an even placement of replicas and leaders.
 - `elasticity`: throughput over time while nodes join.
+- `skew`: a load that starts on one range, against the same load spread by hand.
 - `simulated`: the work per node in large simulated clusters.
 - `request_cost`: the CPU cost of a request, on nodes that share the cores freely.
 """

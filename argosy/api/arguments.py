@@ -4,6 +4,7 @@ Strings are encoded as UTF-8. Size limits are checked later, in `txn/client/keys
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from operator import itemgetter
 
 from argosy.txn.protocol.errors import BadInput, BadType
 
@@ -70,7 +71,7 @@ def chunk_rows(rows: Iterable[tuple[BytesOrStr, BytesOrStr]]) -> Iterator[list[t
         chunk[key_bytes] = value_bytes
         size += len(key_bytes) + len(value_bytes)
         if size >= CHUNK_BYTES or len(chunk) >= CHUNK_ROWS:
-            yield sorted(chunk.items())
+            yield sorted(chunk.items(), key=itemgetter(0))
             chunk, size = {}, 0
     if chunk:
-        yield sorted(chunk.items())
+        yield sorted(chunk.items(), key=itemgetter(0))

@@ -11,7 +11,7 @@ Segments are independent of ranges, and each node has its own. Splitting or merg
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, islice
-from operator import itemgetter
+from operator import itemgetter, lt
 from pathlib import Path
 from struct import Struct, unpack
 from typing import Any, Final, NamedTuple, cast
@@ -208,15 +208,22 @@ class DigestingRowWriter:
             start = keys[run.start] if run.start else segment.start
             self._digests.put(*encode_digest(start, digest_of_columns(keys[run], rows[run])))
 
-    def verified_rows(self, first: bytes, last: bytes) -> Iterator[list[tuple[bytes, bytes]]]:
-        """Yield the keys and stored values with `first <= key < last`, one verified segment at a time."""
+    def verified_columns(self, first: bytes, last: bytes) -> Iterator[tuple[Sequence[bytes], Sequence[bytes]]]:
+        """Yield the keys and the stored values with `first <= key < last`, one verified segment at a time."""
         while first < last:
             segment = self._find_segment(first)
-            # The limit ends the iteration even if damaged pages form a cycle.
-            rows = list(islice(self._segment_rows(segment), segment.digest.rows + 1))
-            check_digest(segment, compute_digest(rows, self._path), self._path)
-            is_whole = first == segment.start and segment.end <= last
-            yield rows if is_whole else [row for row in rows if first <= row[0] < last]
+            # One more row shows that the segment ends there. The limit holds even if damaged pages form a cycle.
+            found = self._rows.set_range(segment.start)
+            pairs = list(islice(self._rows.iternext(), segment.digest.rows + 1)) if found else []
+            if pairs and pairs[-1][0] >= segment.end:
+                pairs.pop()
+            keys, rows = zip(*pairs, strict=True) if pairs else ((), ())
+            is_intact = set(map(crc32, rows, map(crc32, keys))) <= {CRC_RESIDUE} and all(map(lt, keys, keys[1:]))
+            if not is_intact:
+                raise corruption_error(self._path, f"the rows from key {segment.start!r} on are damaged")
+            check_digest(segment, digest_of_columns(keys, rows), self._path)
+            wanted = slice(bisect_left(keys, first), bisect_left(keys, last))
+            yield keys[wanted], rows[wanted]
             first = segment.end
 
     def clear(self, first: bytes, last: bytes) -> None:

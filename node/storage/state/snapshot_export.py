@@ -15,7 +15,8 @@ import socket
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, islice
+from itertools import islice
+from operator import itemgetter
 from pathlib import Path
 from typing import IO, overload
 from zlib import crc32
@@ -167,7 +168,7 @@ def write_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, fi
         StateVerifier(trees.path, data.fileno()) as verifier,
     ):
         index, replica_state = _read_replica_state(verifier, group_id)
-        _write_file(file, index, replica_state, verifier.rows(first, last))
+        _write_file(file, index, replica_state, _encode_chunks(verifier.rows(first, last), SNAPSHOT_CHUNK_BYTES))
 
 
 def write_fast_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
@@ -178,15 +179,15 @@ def write_fast_export(trees: StateTrees, group_id: int, first: bytes, last: byte
             replica_state = trees.metadata_value(transaction, replica_state_key(group_id))
             if not (index and replica_state):
                 raise corruption_error(trees.path, f"the state of group {group_id} was not found")
-            segments = DigestingRowWriter(trees, transaction).verified_rows(first, last)
-            _write_file(file, int.from_bytes(index, "big"), replica_state, chain.from_iterable(segments))
+            segments = DigestingRowWriter(trees, transaction).verified_columns(first, last)
+            _write_file(file, int.from_bytes(index, "big"), replica_state, _encode_segments(segments))
     except LMDB_READ_ERRORS as error:
         raise corruption_error(trees.path, error) from error
 
 
-def _write_file(file: IO[bytes], index: int, replica_state: bytes, rows: Iterable[tuple[bytes, bytes]]) -> None:
+def _write_file(file: IO[bytes], index: int, replica_state: bytes, chunks: Iterable[bytes]) -> None:
     sizes = []
-    for chunk in _encode_chunks(rows, SNAPSHOT_CHUNK_BYTES):
+    for chunk in chunks:
         file.write(chunk)
         sizes.append(len(chunk))
     footer = encode_plain((index, replica_state, sizes))
@@ -211,6 +212,28 @@ def _encode_chunks(rows: Iterable[tuple[bytes, bytes]], chunk_bytes: int) -> Ite
             lengths, keys, values, size = bytearray(), [], [], 0
     if keys:
         yield encode_chunk(bytes(lengths), keys, values)
+
+
+def _encode_segments(segments: Iterable[tuple[Sequence[bytes], Sequence[bytes]]]) -> Iterator[bytes]:
+    """Join whole segments into chunks of at most SNAPSHOT_CHUNK_BYTES. A larger segment is a chunk by itself."""
+    keys: list[bytes] = []
+    rows: list[bytes] = []
+    size = 0
+    for segment_keys, segment_rows in segments:
+        added = sum(map(len, segment_keys)) + sum(map(len, segment_rows)) + ROW_OVERHEAD_BYTES * len(segment_keys)
+        if keys and size + added > SNAPSHOT_CHUNK_BYTES:
+            yield _encode_stored(keys, rows)
+            keys, rows, size = [], [], 0
+        keys += segment_keys
+        rows += segment_rows
+        size += added
+    if keys:
+        yield _encode_stored(keys, rows)
+
+
+def _encode_stored(keys: list[bytes], rows: list[bytes]) -> bytes:
+    suffix_length, value = itemgetter(0), itemgetter(slice(1, -CHECKSUM_BYTES))
+    return encode_chunk(bytes(map(suffix_length, rows)), keys, list(map(value, rows)))
 
 
 def _serve(path: str, control: socket.socket) -> None:

@@ -102,7 +102,8 @@ class PipeFrameDecoder:
             end = begin + int.from_bytes(buffer[offset:begin], "big")
             if end > len(buffer):
                 break
-            frames.append(_decode_frame(bytes(buffer[begin:end])))
+            with memoryview(buffer)[begin:end] as body:
+                frames.append(_decode_frame(body))
             offset = end
         del buffer[:offset]
         return frames
@@ -116,7 +117,7 @@ def encode_chunk(lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes])
 
 def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[bytes, ...], tuple[bytes, ...]]:
     """Return a chunk's columns. Raises `Malformed` if it is corrupt or has keys outside [first, last)."""
-    body = chunk[4:]
+    body = memoryview(chunk)[4:]
     if crc32(body) != int.from_bytes(chunk[:4], "big"):
         raise Malformed(f"a snapshot chunk of {len(chunk)} bytes has a wrong checksum")
     lengths, keys, values = _decode_columns(body)

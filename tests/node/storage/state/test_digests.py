@@ -124,8 +124,10 @@ def test_long_runs_rebuild_their_segments(tmp_path, value_bytes):
         assert rows == sorted(store.rows.items())
         assert all(each.digest.rows <= digests.SEGMENT_ROWS_MAX for each in segments)
         assert all(each.digest.size <= digests.SEGMENT_BYTES_MAX for each in segments)
-    exported = store.with_writer(lambda writer: list(writer.verified_rows(key(7), key(1234))))
-    assert [row for segment in exported for row in segment] == [row for row in rows if key(7) <= row[0] < key(1234)]
+    exported = store.with_writer(lambda writer: list(writer.verified_columns(key(7), key(1234))))
+    assert [row for columns in exported for row in zip(*columns, strict=True)] == [
+        row for row in rows if key(7) <= row[0] < key(1234)
+    ]
 
 
 def test_long_run_and_export_notice_a_lost_row(tmp_path):
@@ -135,4 +137,4 @@ def test_long_run_and_export_notice_a_lost_row(tmp_path):
     with pytest.raises(CorruptionError, match="do not match their digest"):
         store.write({key(number): b"v" for number in range(10, 500)}, as_columns=True)
     with pytest.raises(CorruptionError, match="do not match their digest"):
-        store.with_writer(lambda writer: list(writer.verified_rows(b"", KEYS_END)))
+        store.with_writer(lambda writer: list(writer.verified_columns(b"", KEYS_END)))

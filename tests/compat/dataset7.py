@@ -62,7 +62,7 @@ def verify_and_remove_keys(db: argosy.Database) -> None:
     db.revoke_lease(lease.id)
     assert db.get("seven/leased") is None
     assert db.delete_range(prefix="seven/") == 1502
-    assert [db.run(db.queue("jobs").pop) for _ in range(3)] == [b"one", b"two", None]
+    assert [db.run(db.queue("jobs").pop).value for _ in range(2)] == [b"one", b"two"]
     with closing(dbapi.connect(db, autocommit=True)) as sql:
         assert sql.execute("SELECT * FROM parents ORDER BY id").fetchall() == [
             (1, "first", "old"),

@@ -1,0 +1,236 @@
+"""The public API with limited roles, and changes to users under faults, on a simulated cluster."""
+
+from functools import partial
+from random import Random
+
+import pytest
+
+import argosy
+import argosy.dbapi
+import argosy.testing
+from argosy import PermissionDenied
+from argosy.node.base.coroutine import Gather, Send
+from argosy.node.protocol.messages import NotLeader
+from argosy.ranges.placement.protocol.access import Grant
+from argosy.ranges.placement.protocol.messages import GetStaleTimestamp
+from argosy.txn.access import editing
+from argosy.txn.access.acting import act_as
+from argosy.txn.access.follower import VALID_SECONDS
+from argosy.txn.protocol.errors import OPERATION_ERRORS
+from tests.txn.access.support import ROLES, RULES, change, database_of
+
+
+@pytest.fixture
+def cluster():
+    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+        change(opened, lambda _: RULES)
+        yield opened
+
+
+@pytest.fixture
+def app(cluster):
+    return database_of(cluster, "app_writer")
+
+
+def put_all(tx, *keys):
+    for key in keys:
+        tx.put(key, tx.get(key, b"") + b"x")
+
+
+def test_keys_and_transactions_stay_within_the_prefix(cluster, app):
+    cluster.split("app/m")
+    cluster.split("b")
+    app.run(put_all, "app/a", "app/z")
+    assert app.add("app/n") == 1
+    assert (app.count(prefix="app/"), len(list(app.scan(prefix="app/")))) == (3, 3)
+    with app.snapshot() as snapshot:
+        assert snapshot.get("app/a") == b"x"
+        with pytest.raises(PermissionDenied):
+            snapshot.get("secret")
+    with pytest.raises(PermissionDenied, match="user app_writer may not write key 'secret'") as caught:
+        app.put("secret", "v")
+    assert caught.value.user == "app_writer"
+    started = cluster.now
+    for other in ("aaa", "secret"):  # in the same range, and in another
+        with pytest.raises(PermissionDenied):
+            app.run(lambda tx, other=other: (tx.put("app/a", "lost"), tx.put(other, "v")))
+    for refused in (lambda: app.get("secret"), lambda: list(app.scan()), app.count, lambda: app.add("secret")):
+        with pytest.raises(PermissionDenied):
+            refused()
+    assert cluster.now - started < 1, "a refusal must not be retried"
+    assert dict(cluster.database.scan()) == {b"app/a": b"x", b"app/n": b"1", b"app/z": b"x"}
+
+
+def test_large_commit_is_checked_in_every_chunk(cluster, app):
+    with pytest.raises(PermissionDenied), app.transaction() as tx:
+        for key in ("aaa", "app/1", "app/2", "app/3"):
+            tx.put(key, bytes(900_000))
+    assert cluster.database.count() == 0
+
+
+def test_refused_watch_does_not_end_the_others(cluster, app):
+    with app.watch(prefix="app/") as own, app.watch(prefix="other/") as foreign:
+        with pytest.raises(PermissionDenied, match="all keys from 'other/'"):
+            foreign.next_batch(5)
+        cluster.database.put("app/k", "v")
+        assert [each.key for each in own.next_batch(5).changes] == [b"app/k"]
+
+
+@pytest.mark.parametrize(
+    "edit", [partial(editing.remove_user, "app_writer"), partial(editing.revoke_roles, "app_writer", ROLES["app_writer"])]
+)
+def test_running_watch_lock_and_queue_lose_access(cluster, app, edit):
+    lock, queue = app.lock("app/l"), app.queue("app/q")
+    lock.acquire()
+    assert queue.get(timeout=0.1) is None
+    with app.watch(prefix="app/") as watch:
+        assert watch.next_batch(0.5) is None
+        change(cluster, edit)
+        cluster.database.put("app/k", "v")
+        with pytest.raises(PermissionDenied):
+            watch.next_batch(5)
+    with pytest.raises(PermissionDenied):
+        queue.get(timeout=30)
+    assert cluster.database.lock("app/l").acquire(timeout=30)
+    assert not lock.held
+
+
+def test_leases_belong_to_their_user(cluster, app):
+    other, lease = database_of(cluster, "other_writer"), app.lease(2)
+    app.put("app/k", "v", lease=lease)
+    app.put("app/ttl", "v", ttl=1)
+    for refused in (
+        lambda: other.revoke_lease(lease.id),
+        lambda: other.put("other/k", "v", lease=lease.id),
+        lambda: app.put("other/k", "v", lease=lease),
+        lambda: database_of(cluster, "reader").lease(5),
+        other.leases,
+    ):
+        with pytest.raises(PermissionDenied):
+            refused()
+    cluster.run_for(5)
+    assert dict(cluster.database.scan()) == {b"app/k": b"v"}
+    lease.revoke()
+    assert cluster.database.count() == 0
+
+
+def test_lease_from_before_enabling_ends_alone(cluster, app):
+    change(cluster, partial(editing.set_enabled, False))
+    old = app.lease(3)
+    change(cluster, partial(editing.set_enabled, True))
+    new = app.lease(3)
+    cluster.run_for(6)
+    assert old.expired and [each.id for each in cluster.database.leases()] == [new.id]
+
+
+def test_recipes_work_for_names_with_the_prefix(cluster, app):
+    with app.lock("app/l") as lock, app.transaction() as tx:
+        tx.guard(lock)
+        tx.put("app/k", "v")
+    with app.semaphore("app/s", 2):
+        app.barrier("app/b", 1).wait()
+    app.queue("app/q").put("job")
+    app.queue("app/q").get(timeout=5).ack()
+    with app.register("app/web", "host:1"):
+        assert len(database_of(cluster, "app_reader").services("app/web")) == 1
+    with pytest.raises(PermissionDenied, match="lock 'other/l'"):
+        app.lock("other/l").acquire()
+    with pytest.raises(PermissionDenied, match="have a lease"):
+        database_of(cluster, "app_reader").lock("app/l").acquire()
+
+
+def test_sql_roles(cluster):
+    def execute(user, statement):
+        with argosy.dbapi.connect(database_of(cluster, user), autocommit=True) as connection:
+            cursor = connection.execute(statement)
+            return cursor.fetchall() if cursor.description else None
+
+    execute("sql_writer", "CREATE TABLE t (id SERIAL PRIMARY KEY, n INT)")
+    execute("sql_writer", "INSERT INTO t (n) VALUES (1), (2)")
+    execute("sql_writer", "CREATE INDEX by_n ON t (n)")
+    execute("sql_writer", "ALTER TABLE t ADD COLUMN m INT DEFAULT 3")
+    assert execute("sql_reader", "SELECT sum(n), max(m) FROM t") == [(3, 3)]
+    for user, statement in (
+        ("sql_reader", "INSERT INTO t (n) VALUES (3)"),
+        ("sql_reader", "DELETE FROM t"),
+        ("sql_reader", "CREATE INDEX by_m ON t (m)"),
+        ("sql_reader", "DROP TABLE t"),
+        ("app_writer", "SELECT * FROM t"),
+    ):
+        with pytest.raises(argosy.dbapi.ProgrammingError, match=f"user {user} may not") as caught:
+            execute(user, statement)
+        assert caught.value.sqlstate == "42501"
+    execute("sql_writer", "DROP TABLE t")
+
+
+def test_refusal_after_a_lost_reply_leaves_the_outcome_unknown(cluster, app):
+    app.put("app/k", "old")
+    router = cluster.database.router
+
+    def lose_first_reply(coroutine):
+        yield next(coroutine)
+        yield from editing.change_rules(router, partial(editing.remove_user, "app_writer"), 10.0)
+        yield from router.get_timestamps()
+        yield from coroutine
+
+    with pytest.raises(argosy.OutcomeUnknown, match="there is no user app_writer") as caught:
+        cluster.database.runner.run(lose_first_reply(act_as("app_writer", app._core.put(b"app/k", b"new"))))
+    assert cluster.database.outcome(caught.value.ticket)
+
+
+def ask(cluster, node, user):
+    def send():
+        return (yield Send(node, 0, 0, GetStaleTimestamp(1.0), 3.0))
+
+    return cluster.database.runner.run(act_as(user, send()))
+
+
+def test_node_without_current_rules_refuses(cluster):
+    def is_refused_by_3():
+        audit = next(each for each in cluster._ready_cluster.cluster.nodes if each.up and each.store.identity.node == 3)
+        lines = []
+        audit.store.access.audit.write = lambda _, **fields: lines.append(fields["why"])
+        return ask(cluster, 3, "reader") == NotLeader(0, 0) and any("cannot get the current" in each for each in lines)
+
+    assert not is_refused_by_3()
+    cluster.partition({3}, {1, 2})
+    cluster.run_for(VALID_SECONDS)
+    assert is_refused_by_3()
+    cluster.crash(3)
+    cluster.restart(3)
+    cluster.run_for(1)
+    assert is_refused_by_3()
+    cluster.heal()
+    cluster.run_for(5)
+    assert not is_refused_by_3()
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_admins_that_remove_each_other_under_faults_leave_one(seed):
+    rng, names = Random(seed), ("a", "b", "c")
+
+    def remove(router, actor, victim):
+        try:
+            yield from act_as(actor, editing.change_rules(router, partial(editing.remove_user, victim), 10.0))
+        except OPERATION_ERRORS:
+            return None
+        return victim
+
+    with argosy.testing.cluster(nodes=3, seed=seed) as cluster:
+        router, run = cluster.database.router, cluster.database.runner.run
+        for _ in range(4):
+            change(cluster, lambda _: RULES.replace(enabled=False, users=()))
+            for name in names:
+                change(cluster, partial(editing.add_user, name, (Grant("admin"),), ""))
+            change(cluster, partial(editing.set_enabled, True))
+            node = rng.choice(cluster.nodes)
+            cluster.crash(node)
+            removals = [remove(router, actor, victim) for actor in names for victim in names]
+            removed = set(run(iter(Gather(tuple(rng.sample(removals, len(removals))))))) - {None}
+            cluster.restart(node)
+            left = {user.name for user in run(editing.read_rules(router, 10.0)).users}
+            assert left and removed and not left & removed
+            cluster.run_for(1)
+            for name in removed:
+                with pytest.raises(PermissionDenied):
+                    database_of(cluster, name).get("k")

@@ -1,0 +1,193 @@
+"""Every message class against every role, sent directly and through a proxy, and the filter of replies."""
+
+from types import SimpleNamespace
+
+import pytest
+
+import argosy.runtime.wiring  # noqa: F401  (defines every message class)
+from argosy.node.base import codec
+from argosy.node.base.permissions import DIRECTORY_OWNER, NAMELESS, NODE_CERTIFICATE
+from argosy.node.protocol.access import Denied
+from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.state_machine import Request
+from argosy.node.raftstore.access import AccessControl
+from argosy.node.raftstore.audit import LINES_MAX, PERMISSION_DENIED
+from argosy.node.raftstore.proxy import ProxyRequest
+from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
+from argosy.ranges.base.messages import Intent
+from argosy.ranges.placement.protocol.access import AccessRules, Grant, SetAccessRules, User
+from argosy.txn.access.authority import NodeAuthority
+from argosy.txn.access.rights import LEASE_OWNER_SHIFT, Rights
+from argosy.txn.leases.records import attachment_key, record_range_key
+from argosy.txn.protocol.commit_request import ConflictKeyResponse
+from argosy.txn.protocol.replies import Locked, TxnStatusResponse
+from argosy.txn.requests.read import ReadRequest, ScanRequest
+from tests.txn.access.support import ROLES, RULES
+
+CLASSES = {each.__name__: each for each in codec._message_classes if not each.__module__.startswith("tests")}
+ID, KEY, SECRET = bytes(16), USER_SPACE + b"app/k", USER_SPACE + b"secret"
+LEASE = RULES.find("app_writer").number << LEASE_OWNER_SHIFT | 7
+
+ADMINS = {"admin"}
+WRITERS = ADMINS | {"writer"}
+READERS = WRITERS | {"reader"}
+# The users who may read and who may write each key.
+KEYS = {
+    KEY: (READERS | {"app_writer", "app_reader"}, WRITERS | {"app_writer"}),
+    COORDINATION_SPACE + b"lock/app/x\x00": (READERS | {"app_writer", "app_reader"}, WRITERS | {"app_writer"}),
+    USER_SPACE + b"app0": (READERS, WRITERS),
+    SQL_SPACE + b"app/k": (READERS | {"sql_writer", "sql_reader"}, WRITERS | {"sql_writer"}),
+    b"\x40app/k": (READERS, WRITERS),
+    SYSTEM_SPACE + b"app/k": (ADMINS, ADMINS),
+}
+FOR_ANY_USER = {"GetTimestamps", "GetStaleTimestamp", "GetRoutes", "FindLeader", "PollWatches", "GetConflictKey"}
+
+
+def make(name, *fields):
+    return CLASSES[name](*fields)
+
+
+def reads_of(key):
+    end = key + b"\x00"
+    read, scan, count = ReadRequest((key,), 0), ScanRequest(key, end, 0, 0, 0, False), make("CountRequest", key, end, (), 0)
+    return [
+        *(read, scan, count, make("FollowerCount", count, False)),
+        *[make("VersionedRead", each) for each in (read, scan)],
+        *[make(name, each, False) for name in ("FollowerQuery", "FollowerVersionedRead") for each in (read, scan)],
+        make("Refresh", ID, 1, 1, 2, (key,), ()),
+        make("Refresh", ID, 1, 1, 2, (), ((key, end),)),
+        make("CommitChunk", ID, 0, (key,), (), ()),
+        make("CommitChunk", ID, 0, (), ((key, end),), ()),
+        make("CheckTxnStatus", key, ID, 1, 0.0),
+        make("QueryIntent", key, ID, 1),
+        make("ChangesRequest", 1, 1, key, end, key, 0, 0, 0, False),
+        make("AwaitTurn", key, 0, ID, 1.0, False, True),
+        make("EndTurn", key, 0, ID),
+    ]
+
+
+def commits_of(reads, spans, writes):
+    return [
+        make("OnePhaseCommit", ID, 1, 1, 1, reads, spans, writes),
+        make("CommitRequest", ID, 1, 1, 1.0, 0, reads, spans, writes),
+        make("CommitChunk", ID, 0, reads, spans, writes),
+    ]
+
+
+def writes_of(key):
+    return [
+        *commits_of((), (), ((key, b"v"),)),
+        make("Put", ID, 1, key, b"v"),
+        make("Put", ID, 1, key, None),
+        make("ConditionalPut", ID, 1, key, b"v", 0),
+        make("Add", ID, 1, key, 1),
+        make("RollbackKey", key, ID, 1, True),
+        make("PutTxnRecord", key, ID, 1, 2, False),
+        make("AwaitTurn", key, 0, ID, 1.0, True, False),
+    ]
+
+
+def key_cases():
+    """Return (request, the users who may send it) for the requests that name keys."""
+    cases = []
+    for key, (readers, writers) in KEYS.items():
+        cases += [(each, readers) for each in reads_of(key)] + [(each, writers) for each in writes_of(key)]
+    for reads, spans in (((SECRET,), ()), ((), ((KEY, SECRET),))):
+        cases += [(each, WRITERS) for each in commits_of(reads, spans, ((KEY, b"v"),))]
+    cases += [(each, WRITERS) for each in commits_of((), (), ((KEY, b"v"), (SECRET, None)))]
+    owners, row = WRITERS | {"app_writer"}, COORDINATION_SPACE + attachment_key(LEASE, KEY)
+    return [
+        *cases,
+        (ScanRequest(KEY, SECRET, 0, 1, 0, False), READERS),
+        (make("GrantLease", ID, 1, LEASE, 5000), owners),
+        (make("KeepLeasesAlive", (LEASE,), True), owners),
+        (make("KeepLeasesAlive", (1, LEASE), True), WRITERS),
+        (make("KeepLeasesAlive", (LEASE,), False), READERS | owners),
+        (make("ExpireLeases", (LEASE,), (1,), True), owners),
+        (make("Put", ID, 1, row, KEY), owners),
+        (make("Put", ID, 1, row, SECRET), WRITERS),
+        (make("Put", ID, 1, row, SYSTEM_SPACE + b"samples"), ADMINS),
+        (make("Add", ID, 1, row, 1), ADMINS),
+        (make("Put", ID, 1, record_range_key(LEASE), b"forged"), ADMINS),
+    ]
+
+
+class Node:
+    """The access control of a node whose rules are always current."""
+
+    def __init__(self, rules=RULES):
+        self.replies, self.tasks, self.lines = [], [], []
+        store = SimpleNamespace(start_task=self.tasks.append, reply=lambda _, reply: self.replies.append(reply))
+        follower = SimpleNamespace(rules=rules, is_current=lambda: True)
+        self.access = AccessControl(store, lambda: NodeAuthority(follower, self.access.audit))
+        self.access.audit.write = lambda event, **fields: self.lines.append((event, fields))
+
+    def admit(self, user, message):
+        """Return the request if it is permitted, and otherwise None."""
+        permitted = self.access.authorize(user, [Request(1, 1, 1, 1, b"", message, 0.0)])
+        assert permitted or type(self.replies.pop()) in (Denied, Refused)
+        return permitted[0] if permitted else None
+
+    def permitted(self, message):
+        return {user for user in (*ROLES, "removed", NAMELESS) if self.admit(user, message)}
+
+
+def test_requests_for_keys_need_a_role_that_covers_them():
+    node, cases = Node(), key_cases()
+    assert {type(each).__name__ for each, _ in cases} == {
+        name for name, each in CLASSES.items() if each.permission == "keys"
+    }
+    for message, users in cases:
+        assert node.permitted(message) == users, message
+        assert node.permitted(ProxyRequest(2, 1, 1, codec.encode(message))) == users, message
+
+
+@pytest.mark.parametrize("name", sorted(name for name, each in CLASSES.items() if each.permission != "keys"))
+def test_other_messages_need_an_admin_or_a_node(name):
+    message_class = CLASSES[name]
+    message = message_class(*[None] * len(message_class.__struct_fields__))
+    if message_class is ProxyRequest:
+        message = ProxyRequest(2, 0, 0, codec.encode(ProxyRequest(3, 0, 0, b"")))
+    elif message_class is SetAccessRules:
+        message = SetAccessRules(RULES)
+    for_clients = message_class.permission != "node"
+    assert Node().permitted(message) == (set(ROLES) if name in FOR_ANY_USER else ADMINS if for_clients else set())
+    assert Node().admit(NODE_CERTIFICATE, message)
+    assert bool(Node().admit(DIRECTORY_OWNER, message)) == for_clients
+    assert bool(Node(AccessRules()).admit("admin", message)) == for_clients
+
+
+@pytest.mark.parametrize("enabled", [False, True])
+def test_change_must_leave_its_sender_an_admin(enabled):
+    successor = AccessRules(2, True, (User("successor", 99, (Grant("admin"),)),))
+    assert Node(RULES.replace(enabled=enabled)).permitted(SetAccessRules(successor)) == set()
+
+
+def test_replies_name_no_other_keys_and_no_other_transactions():
+    caller = Node().admit("app_writer", make("Put", ID, 1, KEY, b"")).caller
+    intent = Intent(KEY, ID, 1, 1, 2, SECRET, (KEY, SECRET), False)
+    locked = caller.filter_reply(Locked(intent))
+    assert locked.intent.key == KEY
+    assert SECRET not in codec.encode(locked) and ID not in codec.encode(locked)
+    assert type(caller.filter_reply(TxnStatusResponse(None, intent))) is Denied
+    own = TxnStatusResponse(None, intent.replace(primary=KEY, write_keys=(KEY,)))
+    assert caller.filter_reply(own) == own
+    assert [caller.filter_reply(ConflictKeyResponse(key)).key for key in (KEY, SECRET)] == [KEY, None]
+
+
+def test_prefixes_with_extreme_bytes_cover_nothing_more():
+    rights = Rights(User("u", 1, (Grant("write", "prefix", b"\xff"), Grant("write", "prefix", b"a\x00"))))
+    assert rights.writable.has_span(USER_SPACE + b"\xff", b"\x11")
+    assert not rights.readable.has_key(b"\x11")
+    assert not rights.readable.has_key(COORDINATION_SPACE + b"lock/a\x00entry")
+
+
+def test_log_escapes_and_limits_refusals():
+    node, limit = Node(), LINES_MAX[PERMISSION_DENIED][0]
+    for _ in range(limit + 7):
+        node.admit("nobody", ReadRequest((USER_SPACE + b"a\n\x1b",), 0))
+    node.admit("removed", ReadRequest((KEY,), 0))
+    assert [fields["user"] for _, fields in node.lines] == ["nobody"] * limit + ["removed"]
+    assert node.lines[0][1]["why"].isprintable()
+    list(node.tasks.pop())
+    assert node.lines[-1] == ("audit lines omitted", {"kind": PERMISSION_DENIED, "user": "nobody", "count": 7})

@@ -47,7 +47,7 @@ def test_roles_apply_to_open_connections(address, caplog):
     with argosy.connect(address, tls_dir="old") as old, argosy.connect(address, tls_dir="shop") as shop:
         old.put("k", "v")
         run("auth enable --tls-dir root")
-        wait_for(lambda: is_denied(lambda: old.get("k")), "the old certificate is refused")
+        wait_for("the old certificate is refused", lambda: is_denied(lambda: old.get("k")))
         shop.put("shop/k", "v")
         assert "user shop may not read key 'k'" in run("get k --tls-dir shop", 1)
         assert "needs the admin role" in run("split m --tls-dir shop", 1)
@@ -62,9 +62,9 @@ def test_roles_apply_to_open_connections(address, caplog):
             "has_password": True,
         }
         run("auth user remove shop --tls-dir root")
-        wait_for(lambda: is_denied(lambda: shop.get("shop/k")), "the removed user is refused")
+        wait_for("the removed user is refused", lambda: is_denied(lambda: shop.get("shop/k")))
         run("auth disable --tls-dir root")
-        wait_for(lambda: not is_denied(lambda: old.get("k")), "the old certificate works again")
+        wait_for("the old certificate works again", lambda: not is_denied(lambda: old.get("k")))
     assert "'user': 'root', 'action': 'change access rules', 'result': 'removed user shop'" in caplog.text
     assert "permission denied: {'user': 'shop'" in caplog.text
     assert "SCRAM" not in caplog.text
@@ -80,7 +80,7 @@ def test_last_admin_cannot_be_locked_out(address):
         assert "needs an admin" in run(f"auth user remove lost {way_in}", 1)
         assert "needs an admin" in run(f"auth revoke lost admin {way_in}", 1)
     run("auth user add root --role admin --data data")
-    wait_for(lambda: not CliRunner().invoke(main, "auth status --tls-dir root").exit_code, "root is an admin")
+    wait_for("root is an admin", lambda: not CliRunner().invoke(main, "auth status --tls-dir root").exit_code)
     assert "would have no admin role" in run("auth user remove root --tls-dir root", 1)
     run("auth user remove lost --tls-dir root")
 

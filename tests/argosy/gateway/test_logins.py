@@ -56,7 +56,10 @@ async def test_handler_needs_the_password_of_an_admin(db):
         assert (await handler(request("reader:right:é"))).status == 403
         wrong, *others = [await handler(request(each)) for each in ("admin:wrong", "nobody:", "unknown:x", "\n:x")]
         assert wrong.status == 401 and others == [wrong] * 3
-        for edit, status in ((partial(editing.set_verifier, "admin", ""), 401), (partial(editing.set_enabled, False), 200)):
+        for edit, status in (
+            (partial(editing.set_verifier, "admin", ""), 401),
+            (partial(editing.set_enabled, False), 200),
+        ):
             await gateway.run(editing.change_rules(gateway.database.router, edit, 30.0))
             with trio.fail_after(60):
                 while (await handler(request("admin:right:é"))).status != status:

@@ -77,12 +77,14 @@ def test_refused_watch_does_not_end_the_others(cluster, app):
 
 
 @pytest.mark.parametrize(
-    "edit", [partial(editing.remove_user, "app_writer"), partial(editing.revoke_roles, "app_writer", ROLES["app_writer"])]
+    "edit",
+    [partial(editing.remove_user, "app_writer"), partial(editing.revoke_roles, "app_writer", ROLES["app_writer"])],
 )
 def test_running_watch_lock_and_queue_lose_access(cluster, app, edit):
     lock, queue = app.lock("app/l"), app.queue("app/q")
     lock.acquire()
-    assert queue.get(timeout=0.1) is None
+    with pytest.raises(TimeoutError):
+        queue.take(timeout=0.1)
     with app.watch(prefix="app/") as watch:
         assert watch.next_batch(0.5) is None
         change(cluster, edit)
@@ -90,7 +92,7 @@ def test_running_watch_lock_and_queue_lose_access(cluster, app, edit):
         with pytest.raises(PermissionDenied):
             watch.next_batch(5)
     with pytest.raises(PermissionDenied):
-        queue.get(timeout=30)
+        queue.take(timeout=30)
     assert cluster.database.lock("app/l").acquire(timeout=30)
     assert not lock.held
 
@@ -130,7 +132,7 @@ def test_recipes_work_for_names_with_the_prefix(cluster, app):
     with app.semaphore("app/s", 2):
         app.barrier("app/b", 1).wait()
     app.queue("app/q").put("job")
-    app.queue("app/q").get(timeout=5).ack()
+    app.queue("app/q").take(timeout=5).ack()
     with app.register("app/web", "host:1"):
         assert len(database_of(cluster, "app_reader").services("app/web")) == 1
     with pytest.raises(PermissionDenied, match="lock 'other/l'"):
@@ -187,17 +189,20 @@ def ask(cluster, node, user):
 
 def test_node_without_current_rules_refuses(cluster):
     def is_refused_by_3():
-        audit = next(each for each in cluster._ready_cluster.cluster.nodes if each.up and each.store.identity.node == 3)
+        node = next(each for each in cluster._ready_cluster.cluster.nodes if each.up and each.store.identity.node == 3)
         lines = []
-        audit.store.access.audit.write = lambda _, **fields: lines.append(fields["why"])
+        node.store.access.audit.write = lambda _, **fields: lines.append(fields["why"])
         return ask(cluster, 3, "reader") == NotLeader(0, 0) and any("cannot get the current" in each for each in lines)
 
     assert not is_refused_by_3()
     cluster.partition({3}, {1, 2})
+    change(cluster, partial(editing.remove_user, "reader"))
     cluster.run_for(VALID_SECONDS)
     assert is_refused_by_3()
     cluster.crash(3)
     cluster.restart(3)
+    cluster.run_for(1)
+    ask(cluster, 3, "reader")  # This goes through another node, while the client reconnects.
     cluster.run_for(1)
     assert is_refused_by_3()
     cluster.heal()

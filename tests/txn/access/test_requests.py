@@ -49,7 +49,11 @@ def make(name, *fields):
 
 def reads_of(key):
     end = key + b"\x00"
-    read, scan, count = ReadRequest((key,), 0), ScanRequest(key, end, 0, 0, 0, False), make("CountRequest", key, end, (), 0)
+    read, scan, count = (
+        ReadRequest((key,), 0),
+        ScanRequest(key, end, 0, 0, 0, False),
+        make("CountRequest", key, end, (), 0),
+    )
     return [
         *(read, scan, count, make("FollowerCount", count, False)),
         *[make("VersionedRead", each) for each in (read, scan)],

@@ -12,18 +12,25 @@ from argosy.sql.base.errors import SqlError
 
 EXPORTED = {name: getattr(argosy, name) for name in argosy.__all__}
 ERRORS = {name: each for name, each in EXPORTED.items() if isinstance(each, type) and issubclass(each, Exception)}
+ARGUMENTS = {"VersionMismatch": (b"value", 7), "HistoryCollected": (7, "why")}
+
+
+def make_error(name):
+    return ERRORS[name](*ARGUMENTS.get(name, ("why",)))
 
 
 @pytest.mark.parametrize("name", ERRORS)
 def test_error_is_an_argosy_error_with_its_public_name(name):
     assert issubclass(ERRORS[name], argosy.ArgosyError)
-    assert traceback.format_exception_only(ERRORS[name]("why")) == [f"argosy.{name}: why\n"]
+    error = make_error(name)
+    assert traceback.format_exception_only(error) == [f"argosy.{name}: {error}\n"]
 
 
 @pytest.mark.parametrize(
     "error",
     [
-        *(each("why") for each in ERRORS.values()),
+        *map(make_error, ERRORS),
+        argosy.PermissionDenied("why", "user"),
         argosy.Aborted("why", b"key"),
         argosy.CorruptionError("why", "problem"),
         SqlError("40001", "why", 2, "hint").with_text("SELECT"),

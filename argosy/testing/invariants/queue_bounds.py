@@ -166,6 +166,7 @@ def _components(node: Any) -> Iterator[Any]:
         store,
         store.outbox,
         store.dispatcher,
+        store.access,
         store.coroutines,
         store.liveness,
         store.replicas,

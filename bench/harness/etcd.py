@@ -57,7 +57,10 @@ class EtcdCluster:
     `_rates` maps (operation, connections, inflight) to the requests per second of the latest such run.
     """
 
-    def __init__(self, members: int = MEMBERS, environment: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self, members: int = MEMBERS, environment: Mapping[str, str] | None = None, probes: int = PROBE_REQUESTS
+    ) -> None:
+        self._probes = probes
         self._members, self._environment = members, {**os.environ, **(environment or {})}
         self._directory = Path(tempfile.mkdtemp(prefix="argosy-etcd-", dir=os.environ.get("ARGOSY_BENCH_DIR")))
         ports = free_ports(2 * members)
@@ -98,7 +101,7 @@ class EtcdCluster:
             self.processes.append(self._start_member(index))
         deadline = time.monotonic() + START_SECONDS_MAX
         while True:
-            trials = [self._run_h2load(index, "put", PROBE_REQUESTS, 1, 1) for index in range(self._members)]
+            trials = [self._run_h2load(index, "put", self._probes, 1, 1) for index in range(self._members)]
             if all(trials):
                 break
             if time.monotonic() > deadline:

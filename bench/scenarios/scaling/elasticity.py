@@ -1,5 +1,6 @@
 """`argosy bench elasticity`: throughput over time while a capped cluster doubles under a steady load of puts."""
 
+import os
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -12,6 +13,7 @@ from argosy.bench.harness.steady.load import SteadyLoad
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow, percentile
+from argosy.bench.scenarios.scaling.measurement import MACHINE_FRACTION
 from argosy.bench.workloads.spread import KeyLayout
 from argosy.ranges.base.keys import USER_SPACE
 
@@ -68,6 +70,7 @@ def _record(
             "p99_us": round(percentile(sample.latencies or [0], 0.99)),
             "failed": sample.failed,
             "load_cores": round(sum(sample.load_cores), 2),
+            "machine_fraction": round(sample.machine_cores / len(os.sched_getaffinity(0)), 2),
         }
         timeline.append(point | _placement_on_new_nodes(cluster, old_nodes))
         progress(f"elasticity: {point['per_second']:,} puts/s, {timeline[-1]['leaders_moved']} leaders on new nodes")
@@ -104,4 +107,5 @@ def summarize(timeline: Sequence[ResultRow], calm: int) -> ResultRow:
         "settled": settled,
         "seconds_to_settle": round(timeline[-calm - 1 if settled else -1]["at"] - grown_at, 1),
         "failed": sum(each["failed"] for each in timeline),
+        "limited_by_load": mean(each["machine_fraction"] for each in timeline[-calm:]) >= MACHINE_FRACTION,
     }

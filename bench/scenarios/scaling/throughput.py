@@ -30,7 +30,8 @@ BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 # Go's advice for a CPU limit below one core. More threads would spend the share on spinning.
 ETCD_ENVIRONMENT = {"GOMAXPROCS": "1"}
 ETCD_INFLIGHT_DIVISORS = (1, 4)  # Too many requests in flight slow a capped etcd down.
-ETCD_LOADERS = 64
+ETCD_LOADERS = 256
+ETCD_PROBES = 10  # The load goes to all members, so it does not matter which one leads.
 
 
 def run(params: ScalingParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
@@ -94,7 +95,7 @@ def _measure_etcd(params: ScalingParams, members: int, progress: ProgressFn) -> 
     layout, rows = params.layout(members), []
     params = replace(params, seconds=max(params.seconds / 2, min(params.seconds, 1.0)))  # There are two trials.
     progress(f"scaling: starting {members} etcd members")
-    with etcd.EtcdCluster(members, ETCD_ENVIRONMENT) as cluster:
+    with etcd.EtcdCluster(members, ETCD_ENVIRONMENT, probes=ETCD_PROBES) as cluster:
         asyncio.run(_load_etcd(cluster.leader_address, Gets(layout, Random(0)).initial_rows()))
         for workload in (each for each in params.workloads if each in params.etcd_workloads):
             trials = []

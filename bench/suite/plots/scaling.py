@@ -8,7 +8,7 @@ from matplotlib.figure import Figure
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.suite.plots.style import COLOURS, DARK, LIGHT, MIDDLE, format_number, new_figure, set_labels
 
-WORKLOAD_TITLES = {"put": "Puts", "get": "Gets", "transfer": "Two-range transfers", "ycsb-A": "YCSB A operations"}
+WORKLOAD_TITLES = {"put": "Puts", "get": "Gets", "transfer": "Transfers", "ycsb-A": "YCSB A"}
 PEER_LABELS = {"argosy": "Argosy, 3 replicas per range", "etcd": "etcd, a replica on every member"}
 
 
@@ -24,7 +24,7 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
                 _draw_series(axes, sorted(series, key=lambda row: row["shape"]["nodes"]), label)
         set_labels(axes, f"{WORKLOAD_TITLES[operation.removeprefix('scaling-')]} per second", "nodes")
         axes.set_xticks(sorted({row["shape"]["nodes"] for row in measured}))
-        axes.margins(x=0.1, y=0.12)
+        axes.margins(x=0.12, y=0.12)
         axes.set_ylim(0)
         axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
     figure.suptitle(f"Throughput with {measured[0]['shape']['share']:g} of a core per node", fontsize=11)
@@ -41,7 +41,7 @@ def _draw_series(axes: Axes, rows: Sequence[ResultRow], label: str) -> None:
     lows, highs = ([row[name] for row in rows] for name in ("per_second_min", "per_second_max"))
     axes.vlines(sizes, lows, highs, colour, alpha=0.35, linewidth=3)
     for size, rate, row in zip(sizes, rates, rows, strict=True):
-        offset = (-5, 7) if is_ours else (5, -13)
+        offset = (-11, 6) if is_ours and size > 1 else (0, 7) if is_ours else (5, -13)
         axes.annotate(
             format_number(rate), (size, rate), offset, textcoords="offset points", ha="center", fontsize=8, color=colour
         )
@@ -59,13 +59,14 @@ def plot_simulated(rows: Sequence[ResultRow]) -> Figure:
     sizes = [row["shape"]["nodes"] for row in size_rows]
     for axes, metric, title in (
         (left, "per_second_per_node", "Simulated puts per second per node"),
-        (right, "cores_of_placement_driver", "Simulated cores for requests to the placement driver"),
+        (right, "cores_of_placement_driver", "Simulated cores used on the placement driver's leader"),
     ):
-        axes.plot(sizes, [row[metric] for row in size_rows], marker="o", color=MIDDLE)
+        axes.plot(sizes, [row[metric] for row in size_rows], marker="o", color=MIDDLE, label="placement driver")
         axes.set_xticks(sizes)
         axes.set_ylim(0, 1.15 * max([1, *(row[metric] for row in size_rows)]))
         set_labels(axes, title, "simulated nodes")
-    right.axhline(1, color=DARK, linestyle="--", linewidth=1, label="its leader has one core")
+    whole_node = [row["cores_of_placement_node"] for row in size_rows]
+    right.plot(sizes, whole_node, marker="o", color=DARK, label="with the node's ranges")
     right.legend(fontsize=8, frameon=False, loc="lower right")
     return figure
 

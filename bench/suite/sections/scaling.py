@@ -89,6 +89,7 @@ SECTIONS = (
             "seconds_to_settle": "seconds until the last move",
             "settled": "finished",
             "failed": "failed puts",
+            "limited_by_load": "machine saturated",
         },
         70.0,
         _run_elasticity,
@@ -103,8 +104,9 @@ SECTIONS = (
             "range and one client with 32 puts in flight per node. A step of a node lasts as long as its frames and "
             "bytes cost. The costs are calibrated on three real nodes, in the first row of the table.",
             "Every batch of puts needs a timestamp from the placement driver's leader. The last row gives the size at "
-            "which those requests would fill its core, if each node asked as often as in the smallest cluster. The "
-            "model ignores network bandwidth, garbage collection and the scheduler's CPU time.",
+            "which those requests would fill its core, if each node asked as often as in the smallest cluster. That "
+            "node also serves ranges, so it saturates earlier, and the other nodes then wait longer for timestamps. "
+            "The model ignores network bandwidth, garbage collection and the scheduler's CPU time.",
         ),
         {
             "operation": "row",
@@ -116,6 +118,7 @@ SECTIONS = (
             "cpu_us_per_request_all": "CPU µs per put",
             "timestamp_requests_per_second": "timestamp requests per second",
             "cores_of_placement_driver": "placement driver: cores",
+            "cores_of_placement_node": "its node: cores",
             "placement_driver_share": "its share of all work",
             "limit_nodes": "nodes at the limit",
         },

@@ -83,6 +83,7 @@ def simulate(size: int, costs: CostModel, params: SimulatedParams, progress: Pro
 def _figures(window: Window, costs: CostModel) -> ResultRow:
     node_us = [each["frames"] * costs.frame_us + each["bytes"] * costs.byte_us for each in window.work]
     placement_us = 2 * costs.frame_us * (window.total("timestamp_frames") + window.total("other_placement_frames"))
+    leader_us = max(zip((each["timestamp_frames"] for each in window.work), node_us, strict=True))[1]
     window_us, size = window.seconds * 1e6, len(window.work)
     return {
         "per_second": round(window.puts / window.seconds),
@@ -93,6 +94,7 @@ def _figures(window: Window, costs: CostModel) -> ResultRow:
         "cores_of_median_node": round(median(node_us) / window_us, 2),
         "timestamp_requests_per_second": round(window.total("timestamp_frames") / window.seconds),
         "cores_of_placement_driver": round(placement_us / window_us, 2),
+        "cores_of_placement_node": round(leader_us / window_us, 2),
         "placement_driver_share": round(placement_us / sum(node_us), 3),
     }
 

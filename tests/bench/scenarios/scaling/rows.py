@@ -25,7 +25,14 @@ def scaling_rows() -> list[dict]:
 def timeline(*points: tuple[int, int]) -> list[dict]:
     """Return one point per second from (throughput, moved leaders) pairs."""
     return [
-        {"at": float(at), "per_second": rate, "failed": 0, "leaders_moved": moved, "replicas_moved": 3 * moved}
+        {
+            "at": float(at),
+            "per_second": rate,
+            "failed": 0,
+            "machine_fraction": 0.5,
+            "leaders_moved": moved,
+            "replicas_moved": 3 * moved,
+        }
         for at, (rate, moved) in enumerate(points, 1)
     ]
 
@@ -37,5 +44,5 @@ def elasticity_row() -> dict:
 
 
 def simulated_rows() -> list[dict]:
-    figures = {"per_second_per_node": 6_000, "cores_of_placement_driver": 0.1}
+    figures = {"per_second_per_node": 6_000, "cores_of_placement_driver": 0.1, "cores_of_placement_node": 0.9}
     return [{"operation": "simulated-put", "shape": {"nodes": nodes}, **figures} for nodes in (16, 64)]

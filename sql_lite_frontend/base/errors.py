@@ -47,7 +47,7 @@ SQLSTATE_NAMES = {
     "428C9": "generated column",
     "42P01": "undefined table",
     "42P07": "duplicate table or index",
-    "42P10": "invalid conflict target",
+    "42P10": "invalid column reference",
     "42P16": "invalid table definition",
     "42P17": "invalid object definition",
     "42P19": "invalid recursion",
@@ -113,12 +113,16 @@ def count_line_breaks(text: str) -> int:
 
 
 class SqlError(ArgosyError):
-    """The failure of a statement. `state` is the SQLSTATE, and `offset` is the position in the text, if known."""
+    """The failure of a statement. `state` is the SQLSTATE, and `offset` is the position in the text, if known.
 
-    def __init__(self, state: str, message: str, offset: int | None = None, hint: str = "") -> None:
+    `title` replaces the name of the SQLSTATE if the error has a more specific one.
+    """
+
+    def __init__(self, state: str, message: str, offset: int | None = None, hint: str = "", title: str = "") -> None:
         assert state in SQLSTATE_NAMES, f"SQLSTATE {state} is missing from SQLSTATE_NAMES"
         super().__init__(message)
         self.state = state
+        self.title = title or SQLSTATE_NAMES[state]
         self.message = message
         self.offset = offset if offset is None or offset >= 0 else None
         self.hint = hint
@@ -139,6 +143,4 @@ class SqlError(ArgosyError):
 
     def __str__(self) -> str:
         location = "" if self.position is None else " (line {}, column {})".format(*self.position)
-        return f"{self.state} {SQLSTATE_NAMES[self.state]}: {self.message}{location}" + (
-            f"; {self.hint}" if self.hint else ""
-        )
+        return f"{self.state} {self.title}: {self.message}{location}" + (f"; {self.hint}" if self.hint else "")

@@ -200,5 +200,5 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
         message = f"({names}) is not the primary key or a unique index of table {table.name}"
         hint = "use one of: " + ", ".join(f"({each})" for each in keys)
         hint += "; a partial index also needs its WHERE" * any(each.predicate for each in table.unique_indexes)
-        raise SqlError("42P10", message, on_conflict.target[0].location, hint[:200])
+        raise SqlError("42P10", message, on_conflict.target[0].location, hint[:200], "invalid conflict target")
     return indexes

@@ -1,12 +1,25 @@
 """The abstract syntax tree: statements and expressions as written, before name resolution.
 
-`location` is a node's offset in the statement text, or -1 if unknown.
+`location` is a node's offset in the statement text, or -1 if unknown. The statements that control a transaction or a
+session are defined in utility/session_ast.py.
 """
 
 from dataclasses import dataclass
 from typing import Any
 
 from argosy.sql.base.types import Type
+from argosy.sql.parser.utility.session_ast import Pragma as Pragma
+from argosy.sql.parser.utility.session_ast import Release as Release
+from argosy.sql.parser.utility.session_ast import Reset as Reset
+from argosy.sql.parser.utility.session_ast import RollbackTo as RollbackTo
+from argosy.sql.parser.utility.session_ast import Savepoint as Savepoint
+from argosy.sql.parser.utility.session_ast import Set as Set
+from argosy.sql.parser.utility.session_ast import SetConstraints as SetConstraints
+from argosy.sql.parser.utility.session_ast import SettingStmt as SettingStmt
+from argosy.sql.parser.utility.session_ast import SetTransaction as SetTransaction
+from argosy.sql.parser.utility.session_ast import ShowSetting as ShowSetting
+from argosy.sql.parser.utility.session_ast import SubtransactionStmt as SubtransactionStmt
+from argosy.sql.parser.utility.session_ast import TransactionStmt as TransactionStmt
 
 
 @dataclass(frozen=True, slots=True)
@@ -472,93 +485,7 @@ class Show:
 
 
 @dataclass(frozen=True, slots=True)
-class TransactionStmt:
-    """A transaction control statement. `action` is `begin`, `commit` or `rollback`.
-
-    `read_only` is the access mode of BEGIN, if it has one. `chain` is true for AND CHAIN.
-    """
-
-    action: str
-    read_only: bool | None = None
-    chain: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Savepoint:
-    """A SAVEPOINT statement."""
-
-    name: str
-
-
-@dataclass(frozen=True, slots=True)
-class Release:
-    """A RELEASE SAVEPOINT statement."""
-
-    name: str
-
-
-@dataclass(frozen=True, slots=True)
-class RollbackTo:
-    """A ROLLBACK TO SAVEPOINT statement."""
-
-    name: str
-
-
-@dataclass(frozen=True, slots=True)
-class SetTransaction:
-    """A SET TRANSACTION statement, with its access mode if it has one."""
-
-    read_only: bool | None
-
-
-@dataclass(frozen=True, slots=True)
-class SetConstraints:
-    """A SET CONSTRAINTS statement. Empty `names` means ALL."""
-
-    names: tuple[str, ...]
-    deferred: bool
-
-
-@dataclass(frozen=True, slots=True)
-class Set:
-    """A SET statement. `value` is None for DEFAULT, and `local` is true for SET LOCAL."""
-
-    name: str
-    value: str | None
-    local: bool = False
-    location: int = -1
-
-
-@dataclass(frozen=True, slots=True)
-class Reset:
-    """A RESET statement. An empty name means ALL."""
-
-    name: str
-    location: int = -1
-
-
-@dataclass(frozen=True, slots=True)
-class ShowSetting:
-    """A SHOW statement for a setting."""
-
-    name: str
-
-
-@dataclass(frozen=True, slots=True)
-class Pragma:
-    """A PRAGMA statement, which shows the setting if `value` is None."""
-
-    name: str
-    value: str | None
-    location: int = -1
-
-
-@dataclass(frozen=True, slots=True)
 class ForeignKeyCheck:
     """A PRAGMA foreign_key_check, of all tables if `table` is None."""
 
     table: TableName | None
-
-
-SubtransactionStmt = Savepoint | Release | RollbackTo | SetTransaction
-SettingStmt = Set | Reset | ShowSetting | Pragma

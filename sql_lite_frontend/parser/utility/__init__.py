@@ -1,6 +1,7 @@
 """Parsers that read tokens directly, for statements that sqlglot misreads or does not know.
 
 control.py           transaction control, savepoints, SET, RESET and PRAGMA
+session_ast.py       the AST classes of those statements
 table_definition.py  CREATE TABLE, and the definitions of columns and constraints
 sequence.py          CREATE, ALTER and DROP SEQUENCE
 """

@@ -1,0 +1,89 @@
+"""The AST of the statements that control a transaction or a session. Other modules use it through `ast`."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class TransactionStmt:
+    """A transaction control statement. `action` is `begin`, `commit` or `rollback`.
+
+    `read_only` is the access mode of BEGIN, if it has one. `chain` is true for AND CHAIN.
+    """
+
+    action: str
+    read_only: bool | None = None
+    chain: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Savepoint:
+    """A SAVEPOINT statement."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """A RELEASE SAVEPOINT statement."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class RollbackTo:
+    """A ROLLBACK TO SAVEPOINT statement."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class SetTransaction:
+    """A SET TRANSACTION statement, with its access mode if it has one."""
+
+    read_only: bool | None
+
+
+@dataclass(frozen=True, slots=True)
+class SetConstraints:
+    """A SET CONSTRAINTS statement. Empty `names` means ALL."""
+
+    names: tuple[str, ...]
+    deferred: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Set:
+    """A SET statement. `value` is None for DEFAULT, and `local` is true for SET LOCAL."""
+
+    name: str
+    value: str | None
+    local: bool = False
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class Reset:
+    """A RESET statement. An empty name means ALL."""
+
+    name: str
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class ShowSetting:
+    """A SHOW statement for a setting."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Pragma:
+    """A PRAGMA statement, which shows the setting if `value` is None."""
+
+    name: str
+    value: str | None
+    location: int = -1
+
+
+SubtransactionStmt = Savepoint | Release | RollbackTo | SetTransaction
+SettingStmt = Set | Reset | ShowSetting | Pragma

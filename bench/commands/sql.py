@@ -45,3 +45,19 @@ def tpch(scale: float, runs: int, seed: int, as_json: bool) -> None:
     from argosy.bench.scenarios.local.tpch.scenario import run
 
     run_and_print(as_json, lambda progress: run(scale, runs, seed, progress))
+
+
+@click.command("sql-size", short_help="Compare statements on a large table with SQLite.")
+@click.option("--rows", default=1_000_000, type=click.IntRange(1_000, 20_000_000), help="Load this many rows.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each statement this many times.")
+@click.option("--nodes", default=3, type=click.IntRange(0, 9), help="Start a cluster of this size; 0 skips it.")
+@json_option
+def sql_size(rows: int, runs: int, nodes: int, as_json: bool) -> None:
+    """Compare the CPU time of COUNT(*), a filtered SUM and CREATE INDEX in an embedded database with that in SQLite.
+
+    Then count the bytes that a client of a cluster receives for the filtered SUM, with a tenth of the rows and with
+    all of them. Every result is verified.
+    """
+    from argosy.bench.scenarios.local.sql_size import run
+
+    run_and_print(as_json, lambda progress: run(rows, runs, nodes, progress))

@@ -5,6 +5,7 @@
 - `event_loops`: the async API under asyncio compared with trio.
 - `sql`: embedded SQL compared with SQLite.
 - `tpch`: analytical queries compared with SQLite.
+- `sql_size`: whole-table statements compared with SQLite, and the bytes that they take on a cluster.
 - `policy`: the scheduler on a model of a large cluster.
 - `simulator`: the speed of the simulator.
 """

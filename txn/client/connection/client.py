@@ -96,6 +96,7 @@ class Client:
         self._unsent: list[RequestRow] = []
         self._starting: list[tuple[Coro[Any], DoneCallback | None]] = []
         self._timestamp_waiters: dict[int, list[TimestampWaiter]] = {}
+        self.reply_bytes = 0  # the size of all replies received so far
         self._timestamp_batches: dict[int, list[TimestampWaiter]] = {}
         self._dial_slow_at: dict[int, float] = {}  # when the pending dial to each node starts to count as slow
         self._detector = FailureDetector()
@@ -232,6 +233,7 @@ class Client:
         size = 0
         for _, body in payload:
             size += len(body)
+        self.reply_bytes += size
         if size >= LARGE_TRANSFER_BYTES:
             self.coroutines.record_transfer(self._node_by_connection.get(conn_id, LOCAL_NODE), size)
         for request_id, reply in replies:

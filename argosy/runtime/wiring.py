@@ -16,7 +16,7 @@ from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
@@ -33,6 +33,7 @@ from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.reaper import LeaseKeeper
 from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
+from argosy.txn.protocol.programs import PROGRAM_LOADERS, ProgramRun
 from argosy.txn.watch.endpoint import WatchEndpoint
 from argosy.txn.watch.limits import WatchLimits, limits_for
 from argosy.txn.watch.messages import PollWatches
@@ -41,6 +42,15 @@ FIRST_NODE = 1
 FIRST_RANGE = 1
 
 NodeAddresses = tuple[tuple[int, str], ...]  # (node, address) pairs
+
+
+def _load_sql_program(program: bytes, arguments: bytes) -> ProgramRun:
+    from argosy.sql.pushdown.evaluation import load_program  # A node that serves no SQL never loads it.
+
+    return load_program(program, arguments)
+
+
+PROGRAM_LOADERS[SQL_SPACE] = _load_sql_program
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +97,7 @@ def build_store(
     is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns
     the total time for which the node's driver has been busy.
     """
+    store: Store
     router = _node_router(identity, pd_members, rng, lambda: store.now)
     range_cache = router.range_cache
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat

@@ -63,7 +63,8 @@ class Request(FastStruct):
 
     `arrived_at` is a time on the node's clock. `ts` is the timestamp fetched for the request after its arrival, or 0.
     If `batch` is set, this object stands for those requests, which share one log entry. `keys_scanned` is the work done
-    by a long query. `caller` is set if the reply must pass through access control.
+    by a long query. `caller` is set if the reply must pass through access control. `progress` is the state of a query
+    that takes several steps.
     """
 
     conn_id: int
@@ -77,6 +78,7 @@ class Request(FastStruct):
     batch: "Sequence[Request]" = ()
     keys_scanned: int = 0
     caller: Caller | None = None
+    progress: Any = None
 
 
 class BatchedCommand(Protocol):

@@ -264,3 +264,8 @@ class Tag:
     SET_RESTORE_MARKER: Final = 302
     GET_TIMELINE: Final = 303
     TIMELINE_RESPONSE: Final = 304
+
+    # txn/requests/compute.py, its reply, and its form for followers
+    COMPUTE_REQUEST: Final = 410
+    COMPUTE_RESPONSE: Final = 411
+    FOLLOWER_COMPUTE: Final = 412

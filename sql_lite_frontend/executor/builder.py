@@ -16,6 +16,8 @@ from argosy.sql.executor.operators import (
     build_limit,
     compile_map,
 )
+from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan
+from argosy.sql.executor.pushed.translation import push_aggregation, push_scan
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
 from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
 from argosy.sql.executor.query.sort import build_sort
@@ -208,7 +210,10 @@ def build_operator(node: Any, instrument: Instrumenter) -> OperatorFactory:
 def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
     match node:
         case plan.Scan():
-            return build_scan(node)
+            pushdown = push_scan(node)
+            return build_scan(node) if pushdown is None else build_pushed_scan(node, pushdown)
+        case plan.GroupBy() if (pushdown := push_aggregation(node)) is not None:
+            return build_merge(node, pushdown, instrument(node.source, build_partial_scan(node, pushdown)))
         case plan.Values():
             return build_values(node)
         case plan.Join():

@@ -1,7 +1,7 @@
 """EXPLAIN and EXPLAIN ANALYZE.
 
 A plan is printed one node per line, with inputs indented below their parent. Each scan is annotated with the ranges
-that its spans currently cover.
+that its spans currently cover, and with the work that is pushed down to them.
 
 EXPLAIN ANALYZE wraps every operator to count its rows, batches and time. The reported time includes waiting for I/O and
 excludes the time of the operator's inputs. Other statements are not instrumented and pay nothing for this.
@@ -15,6 +15,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
+from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan
 from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
@@ -40,18 +41,21 @@ def _format_tree(node: Any, depth: int, annotate: Annotator) -> Iterator[str]:
 
 
 def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequence[Any]) -> Coro[dict[int, str]]:
-    """Describe the ranges that each scan reads, keyed by the `id` of the scan node.
+    """Describe the ranges that each scan reads and the work that they do, keyed by the `id` of the scan node.
 
     If the spans depend on values that are known only at run time, the description covers the whole table or index.
     """
     descriptions: dict[int, str] = {}
     lookup_scans: set[int] = set()
+    aggregations: dict[int, str] = {}
     stack: list[Any] = [prepared.root, *(each.query for each in prepared.init_plans)]
     while stack:
         node = stack.pop()
         stack += plan.children(node)
         if isinstance(node, plan.Join) and node.lookup:
             lookup_scans.add(id(node.right))
+        if isinstance(node, plan.GroupBy) and (pushdown := push_aggregation(node)) is not None:
+            aggregations[id(node.source)] = _describe_pushdown(pushdown, "partial aggregates")
         if isinstance(node, plan.Scan):
             qualifier = "some of " if id(node) in lookup_scans else ""
             try:
@@ -59,7 +63,18 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
             except (IndexError, SqlError):  # A parameter is not known yet or is invalid.
                 qualifier, bounds = "some of ", [(node.prefix, prefix_end(node.prefix))]
             descriptions[id(node)] = qualifier + (yield from _describe_ranges(bounds, database))
+            if id(node) not in lookup_scans:
+                descriptions[id(node)] += aggregations.get(id(node)) or _describe_pushdown(
+                    push_scan(node), "projection"
+                )
     return descriptions
+
+
+def _describe_pushdown(pushdown: Pushdown | None, output: str) -> str:
+    if pushdown is None:
+        return ""
+    condition = "filter" if pushdown.residual is None else f"filter {pushdown.condition}"
+    return f"; pushed down: {output if pushdown.condition is None else f'{condition}, {output}'}"
 
 
 def _describe_ranges(bounds: list[tuple[bytes, bytes]], database: KvDatabase) -> Coro[str]:

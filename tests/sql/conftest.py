@@ -8,6 +8,7 @@ from hypothesis import HealthCheck, settings
 import argosy
 from argosy import dbapi
 from argosy.sql.executor.scan import SpanScan
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.statements.sql_text import quote_identifier
 from tests.sql.support.sync_session import open_session
 
@@ -55,7 +56,7 @@ def run(module_session):
 
 @pytest.fixture
 def batch_size(request, monkeypatch):
-    """Shrink scan pages and every other batch to the size given by indirect parametrization; None changes nothing.
+    """Shrink pages, slices and every other batch to the size given by indirect parametrization; None changes nothing.
 
     Test tables fit one page of the default size. Without this fixture, an operator that loses its state between two
     batches gives correct results on them.
@@ -69,6 +70,7 @@ def batch_size(request, monkeypatch):
         return next_page(scan)
 
     monkeypatch.setattr(SpanScan, "next", next_small_page)
+    monkeypatch.setattr(Workspace, "slice_rows", size)
     for module, *names in BATCH_LIMITS:
         for name in names:
             monkeypatch.setattr(f"{module}.{name}", size)

@@ -66,6 +66,10 @@ class KvTransaction:
         """Return the range key of a key in this view's keyspace. Raises BadInput."""
         return self._keyspace.range_key(key)
 
+    def range_bound(self, key: bytes) -> bytes:
+        """Return the range key for the start or end of a span in this view's keyspace. Raises BadInput."""
+        return self._keyspace.range_bound(key)
+
     @property
     def state(self) -> TxnState:
         """The state that all views of this attempt share."""
@@ -353,6 +357,13 @@ class KvTransaction:
         written: list[bytes] = list(self._sorted_writes().irange(first, last, (True, False))) if state.writes else []
         total = len([key for key in written if state.writes[key] is not None])
         return total + (yield from SpanCount(state, self.database.router.range_cache, first, last, written).run())
+
+    def first_write(self, first: bytes, last: bytes, reverse: bool = False) -> bytes | None:
+        """Return the first or last range key in [first, last) that has a buffered write or delete, if any."""
+        if not self._state.writes:
+            return None
+        key: bytes | None = next(self._sorted_writes().irange(first, last, (True, False), reverse), None)
+        return key
 
     def _sorted_writes(self) -> Any:
         """Return the write buffer, which must not be empty, as a SortedDict."""

@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.batching import send_to_leaders
@@ -19,7 +20,14 @@ from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
-from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse, VersionedResponse
+from argosy.txn.protocol.replies import (
+    BelowSafePoint,
+    ComputeResponse,
+    CountResponse,
+    ReadResponse,
+    ScanResponse,
+    VersionedResponse,
+)
 from argosy.txn.requests.read import ReadRequest
 
 if TYPE_CHECKING:
@@ -27,7 +35,7 @@ if TYPE_CHECKING:
 
 # The write buffer shared by all transactions that have not written yet. Most transactions only read.
 NO_WRITES: Mapping[bytes, bytes | None] = {}
-_QUERY_RESPONSES = (ReadResponse, ScanResponse, CountResponse, VersionedResponse)
+_QUERY_RESPONSES = (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse)
 OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
 
 BeforeSnapshot = Callable[[bytes | None], Coro[ReadResponse | None]]
@@ -259,12 +267,14 @@ class TxnState:
         make_query: Callable[[int], Any],
         follow_range_change: bool = True,
         skip_fast_path: bool = False,
+        optional: bool = False,
     ) -> Coro[Any]:
         """Send one query at `start_ts` and return its reply.
 
         For the transaction's first query, the serving node fetches a timestamp, which becomes `start_ts`. Unless
         `skip_fast_path` is set, a cached leader is tried first with a single Send. Returns None if
-        `follow_range_change` is false and the keys may have been split across ranges.
+        `follow_range_change` is false and the keys may have been split across ranges, or if a node refuses an
+        `optional` query.
         """
         if self.before_snapshot is not None:
             yield from self._run_before_snapshot(None)
@@ -290,7 +300,7 @@ class TxnState:
                 key, make_query(read_ts), deadline - router.now(), follow_range_change=follow_range_change
             )
             reply = result.reply
-            if reply is MOVED:
+            if reply is MOVED or (optional and type(reply) is Refused):
                 return None
             if type(reply) is BelowSafePoint:
                 if read_ts:

@@ -5,6 +5,7 @@
 - `errors`: the exceptions that applications see.
 - `ticket`: the identity of a write whose outcome is unknown.
 - `config`: limits, timeouts and the retention period.
+- `programs`: the interface of the programs that a range runs over its values.
 - `validation`: checks on the fields of incoming messages.
 - `reclaiming`: the writes that a full disk must still accept.
 """

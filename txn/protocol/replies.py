@@ -157,6 +157,20 @@ class CountResponse(Message, frozen=True, tag=Tag.COUNT_RESPONSE):
     resume_key: bytes | None
 
 
+class ComputeResponse(Message, frozen=True, tag=Tag.COMPUTE_RESPONSE):
+    """The result of a program for the `row_count` values in [start, covered_end) at `read_ts`.
+
+    If `result` is None, the node has declined for `reason`, and the reply covers nothing.
+    """
+
+    read_ts: int
+    result: bytes | None
+    row_count: int
+    covered_end: bytes
+    reason: str = ""
+    holds_rows: ClassVar[bool] = True
+
+
 class BelowSafePoint(Message, frozen=True, tag=Tag.BELOW_SAFE_POINT):
     """The read timestamp is below the GC safe point, so its versions may be gone (rules R4, F5)."""
 

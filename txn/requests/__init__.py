@@ -6,6 +6,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 
 - `read`: point reads, scans, refreshes and status queries.
 - `count`: counts of the keys in a span.
+- `compute`: programs over the values of a span.
 - `versioned`: reads that also return versions.
 - `export`: the versions that a backup copies.
 - `follower_read`: reads that any replica may serve.

@@ -28,6 +28,7 @@ from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, require
+from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import VersionedRead, with_versions
@@ -110,7 +111,7 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
             query, read_ts = message.query, message.query.read_ts or request.ts
             if message.stale_read:
                 closed_ts = max(closed_ts, read_ts)
-            elif isinstance(query, ScanRequest | CountRequest):
+            elif isinstance(query, ScanRequest | CountRequest | ComputeRequest):
                 span = query.clip_to_range(machine)
                 spans[span] = max(read_ts, spans.get(span, 0))
             elif len(query.keys) > POINT_KEYS_MAX:
@@ -128,6 +129,12 @@ class FollowerCount(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_COUNT)
 
     returns_rows: ClassVar[bool] = False
     query: CountRequest  # type: ignore[assignment]
+
+
+class FollowerCompute(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_COMPUTE):
+    """A computation that any replica may serve. A follower answers after one slice."""
+
+    query: ComputeRequest  # type: ignore[assignment]
 
 
 class FollowerVersionedRead(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_VERSIONED_READ):

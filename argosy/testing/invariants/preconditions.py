@@ -37,6 +37,7 @@ from argosy.ranges.state.merge import AbortMerge, CommitMerge, MergeCommitted
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.txn.protocol.replies import (
+    ComputeResponse,
     CountResponse,
     ReadConflict,
     ReadResponse,
@@ -45,6 +46,7 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
     VersionedResponse,
 )
+from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.put import Put
@@ -63,6 +65,7 @@ class PreconditionChecker:
             ReadRequest: self._check_read,
             ScanRequest: self._check_read,
             CountRequest: self._check_read,
+            ComputeRequest: self._check_read,
             VersionedRead: self._check_read,
             CommitMerge: self._check_commit_merge,
             AbortMerge: _check_abort_merge,
@@ -89,7 +92,7 @@ class PreconditionChecker:
         store.reply = checked_reply
 
     def _check_read(self, replica: Any, request: Request, response: Any) -> str:
-        if type(response) not in (ReadResponse, ScanResponse, CountResponse, VersionedResponse):
+        if type(response) not in (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse):
             return ""
         self._latest_read_ts[replica.group_id] = max(response.read_ts, self._latest_read_ts.get(replica.group_id, 0))
         single_voter = len(replica.configuration.voters) == 1 or len(replica.raft.configuration.voters) == 1

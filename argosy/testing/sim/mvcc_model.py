@@ -27,9 +27,11 @@ from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_inten
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.state_store import RowMutation
 from argosy.txn.protocol.commit_request import CommitRequest
+from argosy.txn.protocol.programs import PROGRAM_LOADERS
 from argosy.txn.protocol.replies import (
     Added,
     Committed,
+    ComputeResponse,
     ConditionFailed,
     CountResponse,
     PrewriteResponse,
@@ -43,6 +45,7 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
     VersionedResponse,
 )
+from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.conditional import Add, ConditionalCommand, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
@@ -251,6 +254,8 @@ class MvccModel:
                 )
             elif type(message) is CountRequest:
                 history.check_count(message, response)
+            elif type(message) is ComputeRequest and response.result is not None:
+                history.check_computation(message, response)
         self._check_atomicity(versions)
         self._check_versions(history)
         if ambiguous := self._prewritten_twice & self._committed_at_start_ts:
@@ -343,6 +348,20 @@ class _VersionHistory:
                 f"{most} keys are committed"
             )
 
+    def check_computation(self, message: ComputeRequest, response: ComputeResponse) -> None:
+        """Run the program again over the committed values, unless a write at exactly the read timestamp blurs them."""
+        keys, read_ts = self.keys_in_span(message.start, response.covered_end), response.read_ts
+        if any(read_ts in self._versions[key] for key in keys):
+            return
+        values = [value for key in keys if (value := self._value_before(key, read_ts)) is not None]
+        run = PROGRAM_LOADERS[message.start[:1]](message.program, message.arguments)
+        run.add(values)
+        if (run.result(), len(values)) != (response.result, response.row_count):
+            raise Violation(
+                f"a computation from {message.start!r} at {read_ts} returned {response.result!r} for "
+                f"{response.row_count} values, but the {len(values)} committed values give {run.result()!r}"
+            )
+
     def check_conditional(self, message: Any, response: Any) -> None:
         """Check that a committed conditional put replaced the expected version, or that an add produced its total."""
         key, commit_ts = message.key, response.commit_ts
@@ -396,6 +415,7 @@ _RESPONSE_HANDLERS: dict[type, Callable[[MvccModel, Request, Any], None]] = {
     ReadResponse: MvccModel._on_read,
     ScanResponse: MvccModel._on_read,
     CountResponse: MvccModel._on_read,
+    ComputeResponse: MvccModel._on_read,
     PrewriteResponse: MvccModel._on_prewritten,
     Committed: MvccModel._on_committed,
     Added: MvccModel._on_committed,

@@ -163,6 +163,7 @@ QUERIES_PER_READ_MAX = 4
 # Above this table size, full reads become rarer, so that the average cost of a step stays constant.
 ROWS_PER_READ = 300
 BACKFILL_BATCH_ROWS = (4, 15, 60)  # rows per batch of an index backfill
+SLICE_ROWS = (3, 10, None)  # rows per slice of a pushed-down scan, for each client in turn
 
 SCHEMA_STATEMENTS = (
     "CREATE TABLE IF NOT EXISTS accounts (id INTEGER PRIMARY KEY, branch INTEGER NOT NULL,"
@@ -280,6 +281,7 @@ class SqlWorkload(Workload):
         if session is None:
             engine = SqlEngine(database.router)
             engine.sources = simulated_sources(database.router)
+            engine.workspace.slice_rows = SLICE_ROWS[len(self._sessions) % len(SLICE_ROWS)]
             engine.database = database.with_keyspace(SQL_SPACE)
             session = self._sessions[database] = engine.session()
         return session

@@ -3,8 +3,9 @@
 An iterator must be consumed within the step that created it, because the read transaction can end after that.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator
-from itertools import chain, islice
+from itertools import chain, compress, islice
 from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
@@ -32,8 +33,11 @@ REVERSE_STEP_ROWS_MAX = 8  # A reverse scan steps over this many rows of one key
 LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
 LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
+CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
+# Full keys, their stored rows (node/storage/state/format.py), and the prefix at which to resume, if any.
+StoredRows = tuple[list[bytes], list[bytes], bytes | None]
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
@@ -252,6 +256,45 @@ class StateReader(MemtableStack):
         disk, prefixes = self._scan_disk_forward(start, end), self.prefixes(start, end)
         first = next(prefixes, None)
         return disk if first is None else self._merge_forward(disk, chain((first,), prefixes))
+
+    def stored_rows(self, first: bytes, last: bytes, limit: int, bytes_max: int) -> StoredRows:
+        """Read about `limit` rows or `bytes_max` bytes of a span from disk, checked but still in their stored form.
+
+        The result has all rows of its prefixes, and ends before the first prefix that a memtable has. It may be empty.
+        """
+        bound = next(self.prefixes(first, last), last)
+        try:
+            keys, rows = self._read_chunks(first, bound, limit, bytes_max) if first < bound else ([], [])
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+        if keys and keys[-1] < bound and (len(keys) > limit or sum(map(len, rows)) > bytes_max):
+            bound = keys[-1][: len(keys[-1]) - rows[-1][0]]  # The last prefix may have further rows.
+        count = bisect_left(keys, bound)
+        return keys[:count], rows[:count], bound if bound < last else None
+
+    def _read_chunks(self, first: bytes, last: bytes, limit: int, bytes_max: int) -> tuple[list[bytes], list[bytes]]:
+        """Read and check rows from `first` on, until they exceed a limit, reach `last`, or the disk has no more."""
+        if self._transaction is None:
+            self._begin_read()
+        cursor = self._transaction.cursor()
+        keys: list[bytes] = []
+        rows: list[bytes] = []
+        items = iter(()) if self._seek(cursor, first) is None else cursor.iternext()
+        size, chunk_rows, reached = 0, 2, last
+        while chunk := list(islice(items, min(chunk_rows, limit + 1 - len(keys)))):
+            chunk_keys, chunk_values = zip(*chunk)  # noqa: B905 - all items are pairs, and the check costs time
+            keys += chunk_keys
+            rows += chunk_values
+            size += sum(map(len, chunk_values))
+            if len(keys) > limit or size > bytes_max or keys[-1] >= last:
+                reached = min(keys[-1], last)
+                break
+            chunk_rows = min(chunk_rows * 4, CHUNK_ROWS_MAX)
+        checksums = list(map(crc32, rows, map(crc32, keys)))
+        if checksums.count(CRC_RESIDUE) != len(keys):
+            raise checksum_error(self._path, next(compress(keys, map(CRC_RESIDUE.__ne__, checksums))))
+        self._ensure_verified(first, reached)
+        return keys, rows
 
     def _merge_forward(
         self, disk: Iterator[tuple[bytes, bytes, bytes]], prefixes: Iterator[bytes]

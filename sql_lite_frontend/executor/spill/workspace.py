@@ -21,6 +21,8 @@ class Workspace:
     `disk_limit` applies to all open files together, whose size is `disk_used`.
     """
 
+    slice_rows: int | None = None  # Tests set it to make the slices of a pushed-down scan smaller.
+
     def __init__(
         self,
         open_file: Callable[[], IO[bytes]] = BytesIO,

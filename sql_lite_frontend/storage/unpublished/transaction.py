@@ -85,6 +85,10 @@ class LoadingTransaction:
         """Return whether `key` is in unpublished storage."""
         return key.startswith(self._prefixes)
 
+    def published_view(self, key: bytes) -> KvTransaction | None:
+        """Return the wrapped transaction, which serves all reads of published storage, unless `key` is unpublished."""
+        return None if self.is_unpublished(key) else self._inner
+
     def frozen(self) -> KvTransaction:
         """Return a view for reading that does not see later writes to unpublished storage."""
         view = copy(self)

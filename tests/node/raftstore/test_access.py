@@ -55,6 +55,7 @@ CLIENT_REQUESTS = {
         "GetClusterStatus",
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
+    *("ComputeRequest", "FollowerCompute"),
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),

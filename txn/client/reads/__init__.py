@@ -4,4 +4,5 @@
 - `replica_selector`: follower reads from the nearest replica.
 - `read_ahead`: the pages of a long scan that are fetched early, from several ranges at once.
 - `count`: the count of a span, in several ranges at once.
+- `compute`: a program over the values of a span, in several ranges at once.
 """

@@ -11,13 +11,22 @@ from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ReadResponse, ScanResponse, VersionedResponse
+from argosy.txn.protocol.replies import (
+    BelowSafePoint,
+    ComputeResponse,
+    CountResponse,
+    ReadResponse,
+    ScanResponse,
+    VersionedResponse,
+)
+from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.count import CountRequest
-from argosy.txn.requests.follower_read import FollowerCount, FollowerQuery, FollowerVersionedRead
+from argosy.txn.requests.follower_read import FollowerCompute, FollowerCount, FollowerQuery, FollowerVersionedRead
 from argosy.txn.requests.versioned import VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 
+ANSWERS = (ReadResponse, ScanResponse, CountResponse, ComputeResponse, VersionedResponse, BelowSafePoint)
 # These failures would probably recur on the next read.
 UNAVAILABLE_REPLIES = (type(None), NotLeader, GroupNotFound, Busy)
 
@@ -44,7 +53,7 @@ class ReplicaSelector:
             reply = yield Send(
                 node, descriptor.group_id, descriptor.range_version, request, min(RPC_TIMEOUT_SECONDS, timeout)
             )
-            if isinstance(reply, ReadResponse | ScanResponse | CountResponse | VersionedResponse | BelowSafePoint):
+            if isinstance(reply, ANSWERS):
                 return SendResult(reply, 0, descriptor.range_version)
             if type(reply) is Denied:
                 raise reply.error()
@@ -66,6 +75,8 @@ class ReplicaSelector:
             return FollowerVersionedRead(message.query, self._stale_read)
         if type(message) is CountRequest:
             return FollowerCount(message, self._stale_read)
+        if type(message) is ComputeRequest:
+            return FollowerCompute(message, self._stale_read)
         return FollowerQuery(message, self._stale_read)
 
     def _choose(self, descriptor: RangeDescriptor) -> int:

@@ -1,0 +1,188 @@
+"""The scan that runs a program at the ranges, and the aggregation that merges partial aggregates.
+
+Wherever the ranges do not run the program, the scan reads stored rows and computes the same output itself.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import cache, partial
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.types import Type
+from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
+from argosy.sql.executor.pushed.translation import PARTIAL_AGGREGATES, Pushdown, partial_aggregates
+from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan
+from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection, compile_values
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.functions.aggregate import Average, Count
+from argosy.sql.planner import plan
+from argosy.sql.pushdown.values import decode_rows, encode_arguments
+from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
+from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.txn.client.reads.compute import SpanComputation
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
+
+# Partial aggregation stops after a reply with more than this many groups, if they average fewer than this many rows.
+# Each such group costs more to aggregate twice than its rows cost to send.
+FEW_GROUPS, ROWS_PER_GROUP_MIN = 256, 6
+
+
+class PushedPlan:
+    """The compiled form of a scan with a program. It is an `OperatorFactory`.
+
+    `finish` turns the rows of a reply into the output. `make_decoder` returns the function that does so for stored
+    rows, which most executions never need.
+    """
+
+    def __init__(
+        self,
+        scan: plan.Scan,
+        pushdown: Pushdown,
+        finish: Sequence[BatchFunction],
+        make_decoder: Callable[[], RowDecoder],
+        aggregates: bool,
+    ) -> None:
+        self.pushdown, self.finish, self.aggregates = pushdown, finish, aggregates
+        self.decoder = cache(make_decoder)
+        self._prefix, self._span = scan.prefix, SpanEvaluator(scan)
+        self._limit_hint = compile_row_count(scan.limit_hint, "LIMIT")
+        self._arguments = compile_values((pushdown.arguments,))
+
+    def __call__(self, execution: ExecutionContext) -> Operator:
+        """Create the operator, which is a plain scan if this execution cannot use the program."""
+        limit_hint, transaction = self._limit_hint(execution.params), execution.transaction
+        loading = as_loading(transaction)
+        published = transaction if loading is None else loading.published_view(self._prefix)
+        arguments = self._encode_arguments(execution.params)
+        if published is None or arguments is None:
+            return SpanScan(execution, self._span, self.decoder(), False, limit_hint)
+        return PushedScan(execution, published, self, arguments, self._span.bounds(execution.params), limit_hint)
+
+    def _encode_arguments(self, params: Sequence[Any]) -> bytes | None:
+        try:
+            arguments = encode_arguments(self.pushdown.slots, self._arguments(params)[0])
+        except SqlError:  # It counts only if a row needs the value, which a plain scan finds out.
+            return None
+        return arguments if len(arguments) <= PROGRAM_BYTES_MAX else None
+
+
+class PushedScan:
+    """An operator that runs a program over each span of a scan. With a limit hint, slices start small and grow."""
+
+    def __init__(
+        self,
+        execution: ExecutionContext,
+        transaction: KvTransaction,
+        pushed: PushedPlan,
+        arguments: bytes,
+        spans: list[tuple[bytes, bytes]],
+        limit_hint: int | None,
+    ) -> None:
+        self._params, self._slice_rows = execution.params, execution.workspace.slice_rows
+        self._pushed = pushed
+        self._begin = partial(SpanComputation, transaction, program=pushed.pushdown.program, arguments=arguments)
+        self._spans = [(start, end) for start, end in reversed(spans) if start < end]
+        self._computation: SpanComputation | None = None
+        self._page_size = None if limit_hint is None else max(1, min(limit_hint, BATCH_ROWS))
+        self._is_pushed = True
+        self.exhausted = not self._spans
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the output for the next part of the spans."""
+        if self.exhausted:
+            return None
+        computation = self._computation or self._begin(*self._spans.pop())
+        computation.is_pushed = self._is_pushed
+        limit = min(filter(None, (self._page_size, self._slice_rows)), default=None)
+        part = yield from computation.next(limit, self._page_size is not None)
+        self._is_pushed = computation.is_pushed
+        self._computation = None if computation.is_done else computation
+        self.exhausted = computation.is_done and not self._spans
+        if self._page_size is not None:
+            self._page_size *= 4
+        if isinstance(part, list):
+            return self._pushed.decoder()(part, self._params)
+        rows = decode_rows(self._pushed.pushdown.result_types, part.result or b"")
+        if self._pushed.aggregates and len(rows) > max(FEW_GROUPS, part.row_count // ROWS_PER_GROUP_MIN):
+            self._is_pushed = False
+        for function in self._pushed.finish:
+            rows = function(rows, self._params)
+        return rows
+
+
+def build_pushed_scan(scan: plan.Scan, pushdown: Pushdown) -> OperatorFactory:
+    """Return the operator factory for a Scan node whose filter and projection run at the ranges."""
+    finish = [] if pushdown.residual is None else [compile_filter(pushdown.residual, pushdown.fields)]
+    if pushdown.fields != scan.fields:
+        finish.append(compile_projection(scan.fields, pushdown.fields))
+    return PushedPlan(scan, pushdown, finish, lambda: ScanDecoder(scan).decode_entries, False)
+
+
+def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactory:
+    """Return the factory of the operator that produces the keys and partial aggregates of a GroupBy node."""
+
+    def make_decoder() -> RowDecoder:
+        decode = ScanDecoder(node.source).decode_entries
+        totals = [_total_of_one_row(*each) for each in partial_aggregates(node)]
+        project = compile_projection((*node.keys, *totals), node.source.fields)
+
+        def decode_partials(pairs: KeyValues, params: Sequence[Any]) -> Rows:
+            rows: Rows = project(decode(pairs, params), params)
+            return rows
+
+        return decode_partials
+
+    return PushedPlan(node.source, pushdown, (), make_decoder, True)
+
+
+def _total_of_one_row(name: str, argument: Expression | None) -> Expression:
+    zero, one = Constant(0, Type.INTEGER), Constant(1, Type.INTEGER)
+    if argument is None:
+        return one
+    if name != "count":
+        return argument
+    return Operation("case", (Operation("is_null", (argument,), Type.BOOLEAN, False), zero, one), Type.INTEGER, False)
+
+
+class _MergedCount(Count):
+    """COUNT from partial counts."""
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of counts."""
+        self.total += sum(values)
+
+
+class _MergedAverage(Average):
+    """AVG from pairs of a partial sum and its count. The count is None beside the rounding error of another sum."""
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of pairs."""
+        super().update([total for total, _ in values])
+        self._count += sum([count or 0 for _, count in values]) - len(values)
+
+
+_MERGED_ACCUMULATORS = {"count": _MergedCount, "avg": _MergedAverage}
+
+
+def build_merge(node: plan.GroupBy, pushdown: Pushdown, source: OperatorFactory) -> OperatorFactory:
+    """Return the operator factory for a GroupBy node over the rows of `build_partial_scan`."""
+    fields = tuple(Field("", each, True) for each in pushdown.result_types)
+    remaining, aggregates = iter(fields[len(node.keys) :]), []
+    for each in node.aggregates:
+        total, *count = (next(remaining) for _ in PARTIAL_AGGREGATES[each.name])
+        merged = Operation("pair", (total, *count), total.type, True, _pair, strict=False) if count else total
+        aggregates.append(plan.Aggregate(each.name, merged, False))
+    merge = plan.GroupBy(plan.Values(fields, ()), fields[: len(node.keys)], tuple(aggregates), node.fields)
+    aggregation = CompiledAggregation(merge)
+    aggregation.factories = [
+        _MERGED_ACCUMULATORS.get(each.name, make) for each, make in zip(aggregates, aggregation.factories, strict=True)
+    ]
+    return lambda execution: HashAggregate(execution, source(execution), aggregation)
+
+
+def _pair(total: Any, count: int | None) -> tuple[Any, int | None] | None:
+    return None if total is None else (total, count)

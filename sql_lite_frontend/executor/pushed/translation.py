@@ -1,0 +1,191 @@
+"""The choice of what a scan or an aggregation pushes down, and its translation into a program."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import takewhile
+
+from argosy.node.base.codec import encode
+from argosy.sql.base.types import Type
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.planner import plan
+from argosy.sql.pushdown.checker import check_program
+from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation
+from argosy.sql.pushdown.program import (
+    ARGUMENT,
+    COLUMN,
+    COUNT_ROWS,
+    LIST_VALUES_MAX,
+    NULLABLE_COLUMN,
+    PATTERN_CHARS_MAX,
+    PROGRAM_VERSION,
+    Node,
+    Program,
+    Slot,
+)
+from argosy.sql.pushdown.values import STRING_TYPES
+from argosy.sql.storage.index_entries import entry_layout
+from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
+from argosy.txn.protocol.programs import Declined
+
+# The partial aggregates from which each aggregate is computed.
+PARTIAL_AGGREGATES = {
+    **{name: (name,) for name in ("count", "sum", "min", "max", "bit_and", "bit_or", "bit_xor")},
+    "avg": ("sum", "count"),
+    "total": ("sum",),
+    "bool_and": ("min",),
+    "every": ("min",),
+    "bool_or": ("max",),
+}
+Partial = tuple[str, Expression | None]  # the name and the input of a partial aggregate
+
+
+@dataclass(frozen=True, slots=True)
+class Pushdown:
+    """An encoded program for a scan.
+
+    `arguments` has the expression of each slot, which uses no field. For an IN list it is a constant tuple. The rows
+    of a projection have `fields`, and the client applies `residual`, the rest of the condition, to them.
+    """
+
+    program: bytes
+    slots: tuple[Slot, ...]
+    arguments: tuple[Expression, ...]
+    result_types: tuple[Type, ...]
+    condition: Expression | None
+    fields: tuple[Field, ...] = ()
+    residual: Expression | None = None
+
+
+def push_scan(scan: plan.Scan) -> Pushdown | None:
+    """Return the program that filters and projects the rows of a scan, or None if there is no useful one.
+
+    Only leading conjuncts are pushed down, so that each conjunct is evaluated for the same rows as without pushdown.
+    A secondary index is left out, because the client must see the keys to order long entries.
+    """
+    if scan.is_point or scan.reverse or not scan.index.is_primary:
+        return None
+    conjuncts = nodes.split_conjuncts(scan.condition)
+    pushed = tuple(takewhile(_is_pushable, conjuncts))
+    residual = nodes.conjoin(*conjuncts[len(pushed) :])
+    fields = tuple(dict.fromkeys((*scan.fields, *nodes.referenced_fields(residual))))
+    if not pushed and not _is_narrow(scan, fields):
+        return None
+    return _translate(scan, nodes.conjoin(*pushed), fields, None, residual)
+
+
+def _is_narrow(scan: plan.Scan, fields: Sequence[Field]) -> bool:
+    """Return whether a whole table is read without half of its columns, or without one that may be large."""
+    used = {each.position for each in fields}
+    unused = [column for position, column in enumerate(scan.table.columns) if position not in used]
+    is_long = scan.span.is_full and scan.limit_hint is None
+    return is_long and (len(unused) >= len(used) or any(each.type in STRING_TYPES for each in unused))
+
+
+def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
+    """Return the program that computes the partial aggregates of a GroupBy over a scan, or None if there is none."""
+    scan = node.source
+    if not isinstance(scan, plan.Scan) or scan.is_point or scan.reverse or not scan.is_covering:
+        return None
+    if any(each.name not in PARTIAL_AGGREGATES or each.distinct or each.order for each in node.aggregates):
+        return None
+    partials = partial_aggregates(node)
+    if not all(_is_pushable(each) for each in (scan.condition, *node.keys, *(each for _, each in partials)) if each):
+        return None
+    return _translate(scan, scan.condition, node.keys, partials, None)
+
+
+def partial_aggregates(node: plan.GroupBy) -> list[Partial]:
+    """Return the partial aggregates of a node, in the order of its aggregates."""
+    return [(name, each.argument) for each in node.aggregates for name in PARTIAL_AGGREGATES[each.name]]
+
+
+def _is_argument(expression: Expression) -> bool:
+    """Return whether the client can evaluate the expression once for all rows."""
+    return not nodes.referenced_fields(expression) and not nodes.is_volatile(expression)
+
+
+def _is_pushable(expression: Expression) -> bool:
+    if not isinstance(expression, Operation) or _is_argument(expression):
+        return expression.type is not Type.ANY
+    name, operands = expression.name, expression.arguments
+    if name == "in":
+        is_uniform = len({each.type for each in operands[1:]}) == 1 and len(operands) - 1 <= LIST_VALUES_MAX
+        return is_uniform and all(isinstance(each, Constant) for each in operands[1:]) and _is_pushable(operands[0])
+    if name in LIKE_FUNCTIONS and not all(map(_is_short_pattern, operands[1:])):
+        return False
+    # The node must choose the very function that the client would call.
+    allowed = None if expression.volatile else build_operation(name, operands, expression.type)
+    return allowed is not None and allowed.function is expression.function and all(map(_is_pushable, operands))
+
+
+def _is_short_pattern(pattern: Expression) -> bool:
+    is_long = (
+        isinstance(pattern, Constant) and isinstance(pattern.value, str) and len(pattern.value) > PATTERN_CHARS_MAX
+    )
+    return _is_argument(pattern) and not is_long
+
+
+def _translate(
+    scan: plan.Scan,
+    condition: Expression | None,
+    outputs: Sequence[Expression],
+    partials: Sequence[Partial] | None,
+    residual: Expression | None,
+) -> Pushdown | None:
+    """Return the program for pushable expressions, or None if it exceeds a limit."""
+    writer = _NodeWriter({position: offset for offset, position in enumerate(scan.table.stored_columns(scan.index))})
+    for each in (condition, *outputs, *(argument for _, argument in partials or ())):
+        if each is not None:
+            writer.write(each)
+    layout, used = entry_layout(scan.table, scan.index), writer.used_columns
+    older = tuple(
+        each._replace(missing=tuple(value if at in used else b"" for at, value in enumerate(each.missing)))
+        for each in layout.older
+    )
+    names = None if partials is None else tuple(COUNT_ROWS if each is None else name for name, each in partials)
+    slots = tuple(writer.slots)
+    program = Program(PROGRAM_VERSION, layout.types, older, slots, tuple(writer.nodes), condition is not None, names)
+    try:
+        types = check_program(program).result_types
+    except Declined:
+        return None
+    body, fields = encode(program), tuple(each for each in outputs if isinstance(each, Field))
+    if len(body) > PROGRAM_BYTES_MAX:
+        return None
+    return Pushdown(body, slots, tuple(writer.arguments), types, condition, fields, residual)
+
+
+class _NodeWriter:
+    """A writer of expressions in postfix order. `offsets` maps table column positions to those in the stored value."""
+
+    def __init__(self, offsets: dict[int, int]) -> None:
+        self._offsets = offsets
+        self.nodes: list[Node] = []
+        self.slots: list[Slot] = []
+        self.arguments: list[Expression] = []
+        self.used_columns: set[int] = set()
+
+    def write(self, expression: Expression) -> None:
+        """Append the nodes of a pushable expression."""
+        if isinstance(expression, Field):
+            offset = self._offsets[expression.position]
+            self.used_columns.add(offset)
+            self.nodes.append(Node(NULLABLE_COLUMN if expression.nullable else COLUMN, offset, expression.type))
+        elif not isinstance(expression, Operation) or _is_argument(expression):
+            self._write_argument(expression, Slot(expression.type, expression.nullable))
+        elif expression.name == "in":
+            tested, *items = expression.arguments
+            values = Constant(tuple(each.value for each in items), items[0].type)
+            self._write_argument(values, Slot(values.type, False, len(items)))
+            self.write(tested)
+            self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))
+        else:
+            for each in expression.arguments:
+                self.write(each)
+            self.nodes.append(Node(expression.name, len(expression.arguments), expression.type))
+
+    def _write_argument(self, expression: Expression, slot: Slot) -> None:
+        self.nodes.append(Node(ARGUMENT, len(self.slots), slot.type))
+        self.slots.append(slot)
+        self.arguments.append(expression)

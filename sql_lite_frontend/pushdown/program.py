@@ -1,0 +1,56 @@
+"""The format of a program: the layout of the stored rows, and typed expressions over them. It holds no code.
+
+The expressions are one list of nodes in postfix order, so decoding them needs no recursion. Values are not part of a
+program. They are its *arguments*, so statements that differ only in their values share a compiled program.
+"""
+
+from typing import Final, NamedTuple
+
+from argosy.sql.base.types import Type
+from argosy.sql.storage.row_encoding import OlderRows
+
+PROGRAM_VERSION: Final = 1  # A node declines any other. Raise it when the meaning of an existing operation changes.
+NODES_MAX: Final = 512  # divided by half the number of row layouts, if the table has more than two
+DEPTH_MAX: Final = 32
+LIST_VALUES_MAX: Final = 1_000  # of one IN list
+PATTERN_CHARS_MAX: Final = 64  # of a LIKE pattern
+GROUPS_MAX: Final = 1_024  # per reply
+
+# The names of the leaves. The operand of a column is its position, and that of an argument is the number of its slot.
+COLUMN: Final = "column"
+NULLABLE_COLUMN: Final = "nullable column"
+ARGUMENT: Final = "argument"
+COUNT_ROWS: Final = "count rows"  # the only aggregate without an input
+SINGLE: Final = -1
+
+
+class Node(NamedTuple):
+    """A leaf, or an operation on the `operand` expressions before it."""
+
+    name: str
+    operand: int
+    type: Type
+
+
+class Slot(NamedTuple):
+    """The description of an argument. `length` is SINGLE, or the number of values in an IN list."""
+
+    type: Type
+    nullable: bool
+    length: int = SINGLE
+
+
+class Program(NamedTuple):
+    """A filter with a projection or, if `aggregates` is not None, with a partial aggregation.
+
+    `nodes` holds the condition, if there is one, and then the outputs. The outputs of an aggregation are the keys of
+    its groups, followed by the input of each aggregate that has one.
+    """
+
+    version: int
+    column_types: tuple[Type, ...]
+    older: tuple[OlderRows, ...]
+    slots: tuple[Slot, ...]
+    nodes: tuple[Node, ...]
+    has_condition: bool
+    aggregates: tuple[str, ...] | None

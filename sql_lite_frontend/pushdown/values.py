@@ -1,0 +1,100 @@
+"""The encoding of a program's arguments and results.
+
+MessagePack carries integers, floats, booleans, text and bytes as they are. Other types travel in their stored form.
+"""
+
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from itertools import islice
+from typing import Any
+
+from argosy.node.base.codec import encode, typed_decoder
+from argosy.sql.base.types import JSON_TYPES, Type
+from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_integer, check_real
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.pushdown.program import SINGLE, Slot
+from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES, VALUE_DECODERS, VALUE_ENCODERS
+
+Converter = Callable[[Any], Any]
+DECIMAL_TYPES = (Type.NUMERIC, Type.EXACT_REAL)
+STRING_TYPES = (Type.TEXT, Type.BLOB, *JSON_TYPES)  # the types whose values have no fixed limit on their size
+DECIMAL_CHARS_MAX = NUMERIC_DIGITS_MAX + 16  # with a sign, a point, leading zeros or an exponent
+
+
+def read_decimal(text: str) -> Decimal:
+    """Convert untrusted text. Raises ValueError or ArithmeticError, also for a number that is slow to compute with."""
+    value = Decimal(text if len(text) <= DECIMAL_CHARS_MAX else "NaN")
+    if not value.is_finite() or abs(value.adjusted()) > NUMERIC_PLACES_MAX:
+        raise ValueError("a decimal number is out of range")
+    return value
+
+
+_ENCODERS: dict[Type, Converter] = {
+    **{kind: each for kind, each in VALUE_ENCODERS.items() if kind not in STRING_TYPES},
+    **dict.fromkeys(DECIMAL_TYPES, str),
+}
+_DECODERS: dict[Type, Converter] = {
+    **{kind: each for kind, each in VALUE_DECODERS.items() if kind not in STRING_TYPES},
+    **dict.fromkeys(DECIMAL_TYPES, read_decimal),
+}
+_CHECKS: dict[Type, Converter] = {Type.INTEGER: check_integer, Type.REAL: check_real}
+_ENCODED_CLASSES: dict[Type, type] = {
+    **dict.fromkeys(FIXED_WIDTH_CODES, int),
+    **dict.fromkeys((Type.TEXT, *JSON_TYPES, *DECIMAL_TYPES), str),
+    **dict.fromkeys((Type.BLOB, Type.INTERVAL, Type.UUID), bytes),
+    Type.REAL: float,
+    Type.BOOLEAN: bool,
+}
+_decode_values = typed_decoder(list[Any])
+_decode_rows = typed_decoder(list[tuple[Any, ...]])
+
+
+def encode_arguments(slots: Sequence[Slot], values: Sequence[Any]) -> bytes:
+    """Encode one value or list for each slot, as a flat list."""
+    encoded: list[Any] = []
+    for slot, value in zip(slots, values, strict=True):
+        encoded += _convert_column((value,) if slot.length == SINGLE else value, _ENCODERS.get(slot.type))
+    return encode(encoded)
+
+
+def decode_arguments(slots: Sequence[Slot], body: bytes) -> list[Any]:
+    """Decode untrusted arguments. A list becomes a set. Raises an exception unless each value has its slot's type."""
+    encoded = _decode_values(body)
+    if len(encoded) != sum(1 if each.length == SINGLE else each.length for each in slots):
+        raise ValueError("the number of arguments is wrong")
+    remaining = iter(encoded)
+    return [
+        _decode_argument(slot, next(remaining))
+        if slot.length == SINGLE
+        else frozenset(_decode_argument(slot, each) for each in islice(remaining, slot.length))
+        for slot in slots
+    ]
+
+
+def _decode_argument(slot: Slot, encoded: Any) -> Any:
+    if encoded is None and slot.nullable:
+        return None
+    if type(encoded) is not _ENCODED_CLASSES.get(slot.type):
+        raise ValueError(f"an argument is not of type {slot.type}")
+    convert = _DECODERS.get(slot.type) or _CHECKS.get(slot.type)
+    return encoded if convert is None else convert(encoded)
+
+
+def encode_rows(types: Sequence[Type], rows: Rows) -> bytes:
+    """Encode result rows whose columns have these types."""
+    return encode(_convert_rows(rows, [_ENCODERS.get(each) for each in types]))
+
+
+def decode_rows(types: Sequence[Type], body: bytes) -> Rows:
+    """Decode the result of `encode_rows`."""
+    return _convert_rows(_decode_rows(body), [_DECODERS.get(each) for each in types])
+
+
+def _convert_rows(rows: Rows, converters: Sequence[Converter | None]) -> Rows:
+    if not rows or not any(converters):
+        return rows
+    return list(zip(*map(_convert_column, zip(*rows, strict=True), converters), strict=True))
+
+
+def _convert_column(values: Sequence[Any], convert: Converter | None) -> Sequence[Any]:
+    return values if convert is None else [None if each is None else convert(each) for each in values]

@@ -15,7 +15,7 @@ from argosy.ranges.placement.protocol.access import (
     User,
 )
 from argosy.ranges.routing.router import Router
-from argosy.txn.protocol.errors import QUORUM_HINT, BadInput, OutcomeUnknown, PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import QUORUM_HINT, BadInput, OutcomeUnknown, Unavailable
 
 RETRY_SECONDS: Final = 0.02
 Edit = Callable[[AccessRules], AccessRules]
@@ -51,21 +51,6 @@ def change_rules(router: Router, edit: Edit, timeout: float) -> Coro[AccessRules
         if not isinstance(reply, Refused):
             raise OutcomeUnknown("the change was not confirmed; check with `argosy auth status` whether it was made")
         yield Sleep(RETRY_SECONDS * (0.5 + router.rng()))
-
-
-def restore_rules(router: Router, saved: AccessRules, timeout: float) -> Coro[bool]:
-    """Replace the rules with those of a backup. Raises like `change_rules`.
-
-    Returns False if access control had to stay off, because the caller is no admin under the saved rules.
-    """
-    try:
-        yield from change_rules(router, lambda _: saved, timeout)
-    except PermissionDenied:
-        if (yield from read_rules(router, timeout)).enabled:
-            raise
-        yield from change_rules(router, lambda _: saved.replace(enabled=False), timeout)
-        return False
-    return True
 
 
 def add_user(name: str, grants: tuple[Grant, ...], verifier: str, rules: AccessRules) -> AccessRules:

@@ -10,6 +10,7 @@ import argosy.dbapi
 import argosy.testing
 from argosy import PermissionDenied
 from argosy.node.base.coroutine import Gather, Send
+from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import NotLeader
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.ranges.placement.protocol.messages import GetStaleTimestamp
@@ -194,6 +195,7 @@ def test_node_without_current_rules_refuses(cluster):
         node.store.access.audit.write = lambda _, **fields: lines.append(fields["why"])
         return ask(cluster, 3, "reader") == NotLeader(0, 0) and any("cannot get the current" in each for each in lines)
 
+    cluster.database.put("k", "v")  # The client learns the addresses of all nodes.
     assert not is_refused_by_3()
     cluster.partition({3}, {1, 2})
     change(cluster, partial(editing.remove_user, "reader"))
@@ -207,7 +209,7 @@ def test_node_without_current_rules_refuses(cluster):
     assert is_refused_by_3()
     cluster.heal()
     cluster.run_for(5)
-    assert not is_refused_by_3()
+    assert type(ask(cluster, 3, "reader")) is Denied
 
 
 @pytest.mark.parametrize("seed", range(3))

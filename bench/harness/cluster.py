@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import TypeVar
+from typing import Self, TypeVar
 
 from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.processes import free_ports, kill_and_clean_up
@@ -59,7 +59,7 @@ class ProcessCluster(ClusterAdmin):
         self.processes: list[subprocess.Popen[bytes]] = []
         self.addresses: list[str] = []
 
-    def __enter__(self) -> "ProcessCluster":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:

@@ -113,7 +113,7 @@ def wait_dead(address: str) -> None:
 
 def repair(address: str, new_node: int) -> dict[str, float]:
     """Measure the time from when the new node has joined until it votes in every range, with a put and get per poll."""
-    latencies = []
+    latencies: list[float] = []
 
     def is_repaired() -> bool:
         before = time.monotonic()

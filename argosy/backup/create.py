@@ -100,7 +100,8 @@ def _write(
         raise BackupError(f"the database is older than its last backup, as an old copy would be; {FULL_ADVICE}")
     settings = (yield call_pd(database, GetClusterStatus())).settings.as_dict()
     rules = yield call_pd(database, GetAccessRules())
-    timeline = (yield fetch_timeline(database, after, read_ts, wall_time)) if after else ()
+    periods = yield fetch_timeline(database, after, read_ts, wall_time)  # This also logs the backup for audits.
+    timeline = periods if after else ()
     streams = yield plan_streams(database)
     yield partial(staging.create_files, len(streams))
     try:

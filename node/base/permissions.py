@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 # - "node": only a node. This is the default, so a class without a declaration is refused for every client.
-# - "admin": an admin. The request changes the cluster, and is written to the audit log.
-# - "inspect": an admin. The request changes nothing.
+# - "admin": an admin. The request is written to the audit log as `str(request)`, with `str(reply)`.
+# - "inspect": an admin. The request changes nothing, and is not logged.
 # - "keys": a user whose roles cover the result of the request's `key_access`.
 # - "user": any user. The request neither reads nor writes keys.
 Permission = Literal["node", "admin", "inspect", "keys", "user"]

@@ -33,6 +33,7 @@ SQLSTATE_NAMES = {
     "3B001": "invalid savepoint",
     "40001": "serialization failure",
     "40003": "outcome unknown",
+    "42501": "permission denied",
     "42601": "syntax error",
     "42701": "duplicate name",
     "42702": "ambiguous column",

@@ -32,9 +32,15 @@ class SetRestoreMarker(PdCommand, Message, frozen=True, tag=Tag.SET_RESTORE_MARK
 
 
 class GetTimeline(PdQuery, Message, frozen=True, tag=Tag.GET_TIMELINE):
-    """A query for the oracle's timestamp samples, which let a restore map a wall-clock time to a timestamp."""
+    """A query for the oracle's timestamp samples, which let a restore map a wall-clock time to a timestamp.
 
-    permission: ClassVar[Permission] = "inspect"
+    Each backup sends it once, so it stands for the backup in the audit log.
+    """
+
+    permission: ClassVar[Permission] = "admin"
+
+    def __str__(self) -> str:
+        return "back up all data"
 
 
 class TimelineResponse(Message, frozen=True, tag=Tag.TIMELINE_RESPONSE):
@@ -44,3 +50,6 @@ class TimelineResponse(Message, frozen=True, tag=Tag.TIMELINE_RESPONSE):
     """
 
     periods: tuple[tuple[float, float, int], ...]
+
+    def __str__(self) -> str:
+        return "started"

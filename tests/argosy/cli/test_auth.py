@@ -52,6 +52,8 @@ def test_roles_apply_to_open_connections(address, caplog):
         assert "user shop may not read key 'k'" in run("get k --tls-dir shop", 1)
         assert "needs the admin role" in run("split m --tls-dir shop", 1)
         assert "needs the admin role" in run("auth grant shop admin --tls-dir shop", 1)
+        assert "needs the admin role" in run("backup stolen --tls-dir shop", 1)
+        run("backup saved --tls-dir root")
         run("auth grant shop read --sql --tls-dir root")
         assert json.loads(run("auth status --json --tls-dir root"))["users"][1] == {
             "name": "shop",
@@ -67,6 +69,7 @@ def test_roles_apply_to_open_connections(address, caplog):
         wait_for("the old certificate works again", lambda: not is_denied(lambda: old.get("k")))
     assert "'user': 'root', 'action': 'change access rules', 'result': 'removed user shop'" in caplog.text
     assert "permission denied: {'user': 'shop'" in caplog.text
+    assert "'user': 'root', 'action': 'back up all data'" in caplog.text
     assert "SCRAM" not in caplog.text
     assert not any(b"swordfish" in each.read_bytes() for each in Path("data/journal").iterdir())
 

@@ -49,6 +49,7 @@ def make(name, *fields):
 
 def reads_of(key):
     end = key + b"\x00"
+    compute = make("ComputeRequest", key, end, b"", b"", 0, 1, 0)
     read, scan, count = (
         ReadRequest((key,), 0),
         ScanRequest(key, end, 0, 0, 0, False),
@@ -67,6 +68,8 @@ def reads_of(key):
         make("ChangesRequest", 1, 1, key, end, key, 0, 0, 0, False),
         make("AwaitTurn", key, 0, ID, 1.0, False, True),
         make("EndTurn", key, 0, ID),
+        compute,
+        make("FollowerCompute", compute, False),
     ]
 
 

@@ -10,6 +10,7 @@ from argosy.cli.support.cert_expiry import expiry_warnings
 from argosy.cli.support.output import console, make_table, print_json
 from argosy.node.base.errors import NodeError
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
+from argosy.node.base.terminal import escape_control_chars
 from argosy.node.transport.certificates import CertificateInfo, create_ca, create_certificate, read_certificates
 
 DEFAULT_VALIDITY_DAYS = 3650
@@ -61,12 +62,21 @@ def ca(folder: str, days: int) -> None:
 @directory_argument
 @authority_option
 @days_option
-def node(folder: str, authority: str, days: int) -> None:
+@click.option(
+    "--host",
+    "hosts",
+    multiple=True,
+    help="Let HTTPS clients accept the certificate for this host name or IP address; can be repeated.",
+)
+def node(folder: str, authority: str, days: int, hosts: tuple[str, ...]) -> None:
     """Write node.crt, node.key and ca.crt to FOLDER, for `argosy start --tls-dir FOLDER`.
 
-    If FOLDER already has a key, its certificate is renewed. A running node picks it up without a restart.
+    If FOLDER already has a key, its certificate is renewed, by default for the same hosts. A running node picks it up
+    without a restart.
     """
-    _issue(folder, authority, days, "node")
+    with suppress(NodeError):  # There is no earlier certificate.
+        hosts = hosts or read_certificates(folder, "node.crt")[0].hosts
+    _issue(folder, authority, days, "node", hosts=hosts)
 
 
 @cert_command.command(short_help="Create or renew a client certificate.")
@@ -89,8 +99,10 @@ def client(folder: str, authority: str, days: int, user: str | None) -> None:
     _issue(folder, authority, days, "client", user or "")
 
 
-def _issue(directory: str, ca_directory: str, days: int, name: str, user: str = "") -> None:
-    created = create_certificate(ca_directory, directory, name, is_node=name == "node", days=days, user=user)
+def _issue(
+    directory: str, ca_directory: str, days: int, name: str, user: str = "", hosts: tuple[str, ...] = ()
+) -> None:
+    created = create_certificate(ca_directory, directory, name, name == "node", days, user, hosts)
     cert_expiry, ca_expiry = (
         read_certificates(*location)[0].expires for location in ((directory, f"{name}.crt"), (ca_directory, "ca.crt"))
     )
@@ -115,7 +127,10 @@ def show(folder: str, as_json: bool) -> None:
         print_json(rows)
     else:
         titles = ("file", "purpose", "expires", "days left", "sha-256", "user")
-        console().print(make_table("", titles, [tuple(row.values()) for row in rows]))
+        console().print(make_table("", titles, [tuple(row.values())[: len(titles)] for row in rows]))
+        for each in certificates:
+            if each.hosts:
+                click.echo(escape_control_chars(f"{each.file} is valid for {', '.join(each.hosts)}"))
     warnings = expiry_warnings(certificates)
     for text in warnings:
         click.echo(text, err=True)
@@ -130,4 +145,5 @@ def _certificate_json(certificate: CertificateInfo) -> dict[str, Any]:
         "days_left": certificate.days_left,
         "sha256": certificate.fingerprint,
         "user": certificate.user,
+        "hosts": list(certificate.hosts),
     }

@@ -8,7 +8,7 @@ import os
 import resource
 import signal
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from itertools import cycle
 from math import inf
@@ -23,7 +23,13 @@ from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMon
 from argosy.cli.support.options import DEFAULT_ADDRESS, StrictFloatRange
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.log import node_log
-from argosy.gateway.process.supervisor import Listeners, bound_addresses, open_listeners, running_gateway
+from argosy.gateway.process.supervisor import (
+    Listeners,
+    bound_addresses,
+    local_address,
+    open_listeners,
+    running_gateway,
+)
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
@@ -33,6 +39,7 @@ from argosy.node.drivers.trio import TrioDriver
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
 from argosy.node.transport.address import is_ip_literal, is_loopback, parse_address, parse_address_list
 from argosy.runtime.local_node import LocalNode, NodeOptions
+from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.txn.protocol.config import retention_for
 
 DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
@@ -82,7 +89,7 @@ RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
     type=StrictFloatRange(min=1.0),
     help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
 )
-@click.option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console here.")
+@click.option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console at this address.")
 @click.option("--log-json", is_flag=True, help="Write the log as JSON lines.")
 def start_command(**options: Any) -> None:
     """Run a node until SIGINT or SIGTERM.
@@ -128,19 +135,33 @@ def run(
         join_seconds=inf,
     )
     with node_log(log_json) as log, open_listeners(gateway_addresses, insecure or tls_dir is not None) as listeners:
-        _run_node(options, seeds, log, partial(_run_gateway, options, listeners, log_json, log))
+        _run_node(options, seeds, log, partial(_run_gateway, options, listeners, gateway_addresses, log_json, log))
 
 
 def _run_gateway(
-    options: NodeOptions, listeners: Listeners, log_json: bool, log: Any, node: LocalNode
+    options: NodeOptions,
+    listeners: Listeners,
+    addresses: dict[str, str | None],
+    log_json: bool,
+    log: Any,
+    node: LocalNode,
 ) -> AbstractContextManager[None]:
     """Return a context in which the node's gateway runs."""
-    if listeners:
-        log.info("starting the gateway", **bound_addresses(listeners))
-    tls_dir = None if options.tls_dir is None else str(options.tls_dir)
-    descriptors = {name: listener.fileno() for name, listener in listeners.items()}
+    if not listeners:
+        return nullcontext()
+    log.info("starting the gateway", **bound_addresses(listeners))
+    if "http" in listeners:
+        monitoring_of(node.store).start()  # The first scrape then covers the node's whole life.
     config = GatewayConfig(
-        node.identity.node, node.address, os.getpid(), tls_dir, options.insecure, log_json, descriptors
+        node=node.identity.node,
+        node_address=local_address(node.listen_address),
+        node_pid=os.getpid(),
+        data_dir=os.path.abspath(options.data_dir),
+        tls_dir=None if options.tls_dir is None else os.path.abspath(options.tls_dir),
+        insecure=options.insecure,
+        log_json=log_json,
+        listeners={name: listener.fileno() for name, listener in listeners.items()},
+        hosts=[parse_address(address)[0] for address in addresses.values() if address is not None],
     )
     return running_gateway(config, log)
 
@@ -201,6 +222,7 @@ def _serve_and_close(
 def _logged_events(node: LocalNode, log: Any) -> Iterator[EventLog]:
     """Collect the node's cluster events, and log the last ones when the block ends, even after a failure."""
     events = EventLog(log)
+    events.on_event = monitoring_of(node.store).record_event
     node.store.observer = EventObserver(node.store.replicas.by_group, events)
     node.store.access.audit.write = log.info
     try:
@@ -287,7 +309,7 @@ async def _serve(
                 log.info("stopping", signal=signal.Signals(number).name)
                 if stopping:
                     nursery.cancel_scope.cancel()
-                stopping = True
+                stopping = monitoring_of(node.store).is_stopping = True
                 node.store.start_task(drain_leaders_for_shutdown(node.store, node.store.outbox), on_drained)
                 node.event_loop.transport.wake()
 

@@ -83,7 +83,8 @@ class LocalNode:
     """An open node. One driver runs its `event_loop`; call `close` after that driver has stopped.
 
     `is_new` is true if the data directory belonged to no cluster before this start. `address` is the advertised
-    address. `locked` is the data directory if the caller has locked it already. The node then owns that lock.
+    address, and `listen_address` the bound one. `locked` is the data directory if the caller has locked it already. The
+    node then owns that lock.
 
     If startup fails partway, everything opened so far is closed. The state store is then not flushed, because an
     interrupt may have consumed a reply of its writer process.
@@ -127,8 +128,7 @@ class LocalNode:
         transport = Transport(lambda: self._hello(), contexts, resolver, on_event)
         self.event_loop = EventLoop(transport, clock)
         self._closers.append(self.event_loop.close)
-        listening = EMBEDDED_ADDRESS if options.listen is None else transport.listen(options.listen, options.insecure)
-        self.address = format_address(*parse_address(options.advertise)) if options.advertise else listening
+        self._listen(options)
         directory = self._open_directory(options)
         self._listen_local(directory, options)
         state_store = self._state_store = open_state_store(
@@ -167,6 +167,12 @@ class LocalNode:
         self._closers.append(lambda: self._record_superseding_address(directory))
         self.event_loop.attach(self.store, log_store, state_store)
         self._closers.append(transport.disconnect_all)  # This runs first, because the flush can be slow.
+
+    def _listen(self, options: NodeOptions) -> None:
+        transport = self.event_loop.transport
+        listening = EMBEDDED_ADDRESS if options.listen is None else transport.listen(options.listen, options.insecure)
+        self.listen_address = listening
+        self.address = format_address(*parse_address(options.advertise)) if options.advertise else listening
 
     def _open_directory(self, options: NodeOptions) -> DataDir:
         locked, self._locked = self._locked, None

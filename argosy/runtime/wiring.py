@@ -4,15 +4,16 @@ This module chooses each group's state machine, and registers the node's service
 `argosy start` and the simulator all build their store here.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 import argosy.ranges.state.unsafe_recovery  # noqa: F401  (registers the command that recovery appends to a log)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
-from argosy.node.protocol.state_machine import StateMachine
+from argosy.node.protocol.state_machine import Request, StateMachine
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
@@ -26,6 +27,7 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
+from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.contention.endpoint import TurnEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -99,11 +101,10 @@ def build_store(
     """
     store: Store
     router = _node_router(identity, pd_members, rng, lambda: store.now)
-    range_cache = router.range_cache
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
-    tracker = SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
-    lease_keeper = LeaseKeeper(router, settings.clock_rate_error)
+    gc_worker, lease_keeper = GcWorker(router, resolver), LeaseKeeper(router, settings.clock_rate_error)
+    tracker = SafePointTracker(router, gc_worker, retention, wall_clock, identity.cluster)
     resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps  # bound once, as every range stores them
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
@@ -111,23 +112,37 @@ def build_store(
             catalog = ClusterCatalog(view, replica_state, _placement_leader_task(controller, tracker), identity.node)
             _configure_catalog(catalog, retention, silent_seconds, cold_seconds)
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
-            _learn_member_addresses(range_cache, catalog)
+            _learn_member_addresses(router.range_cache, catalog)
             return catalog
         return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, lease_keeper)
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services}
-    services.update(TurnEndpoint(lambda: store).services())
+    sources = MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds)
+    services |= TurnEndpoint(lambda: store).services() | MonitoringEndpoint(lambda: store, sources).services()
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
-    hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)
-    hooks.create_authority = lambda: _start_authority(store, router)
+    hooks = _store_hooks(lambda: store, router, make_machine, services)
     store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-    replicas = LocalReplicas(store, _route_updater(range_cache, pd_members, on_pd_members_changed), silent_seconds)
+    replicas = LocalReplicas(store, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
     _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds))
     return store
 
 
+def _store_hooks(
+    store: Callable[[], Store],
+    router: Router,
+    make_machine: Callable[[int, bytes, StateStorePort], StateMachine],
+    services: Mapping[type, Callable[[Request], Coro[Any]]],
+) -> StoreHooks:
+    """Return the hooks of a store. `store` returns that store, which is built after them."""
+    hooks = StoreHooks(
+        make_machine, services, router.get_timestamps, lambda: _local_timestamp(store(), router), router.range_cache
+    )
+    hooks.create_authority = lambda: _start_authority(store(), router)
+    return hooks
+
+
 def _route_updater(
-    range_cache: RangeCache,
+    router: Router,
     pd_members: Sequence[tuple[int, str]],
     on_pd_members_changed: Callable[[NodeAddresses], None],
 ) -> Callable[[NodeAddresses, NodeAddresses], None]:
@@ -135,8 +150,8 @@ def _route_updater(
 
     def update_routes(addresses: NodeAddresses, routes: NodeAddresses) -> None:
         nonlocal pd_members
-        range_cache.replace_addresses(addresses)
-        range_cache.update_pd_nodes(routes)
+        router.range_cache.replace_addresses(addresses)
+        router.range_cache.update_pd_nodes(routes)
         if routes and routes != pd_members:  # The range cache may already know them from another node.
             pd_members = routes
             on_pd_members_changed(routes)

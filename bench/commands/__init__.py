@@ -17,6 +17,7 @@ FAMILIES = (
     "resilience",
     "contention",
     "bulk",
+    "metrics",
     "embedded",
     "sql",
     "models",

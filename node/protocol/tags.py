@@ -269,3 +269,9 @@ class Tag:
     COMPUTE_REQUEST: Final = 410
     COMPUTE_RESPONSE: Final = 411
     FOLLOWER_COMPUTE: Final = 412
+
+    # argosy/runtime/monitoring/messages.py
+    GET_NODE_METRICS: Final = 320
+    NODE_METRICS_RESPONSE: Final = 321
+    NODE_EVENT: Final = 322
+    CHECK_NODE_HEALTH: Final = 323

@@ -56,6 +56,7 @@ class Outbox(PeerConnections):
         # The time at which the dial to a node that is not lost yet counts as slow.
         self._dial_slow_at: dict[int, float] = {}
         self.detector = FailureDetector()
+        self.rejections = 0  # The frames of which some or all requests were rejected.
 
     def is_reachable(self, node: int, now: float) -> bool:
         """Return whether a node has a connection that is not suspect. Dial the node if it has no connection."""
@@ -142,10 +143,12 @@ class Outbox(PeerConnections):
 
     def reject(self, conn_id: int, rows: Sequence[tuple[int, int, int, bytes]]) -> None:
         """Answer requests with `OVERLOADED`, without decoding them."""
+        self.rejections += 1
         self._replies.setdefault(conn_id, []).extend([(row[0], OVERLOADED_BODY) for row in rows])
 
     def reject_frame(self, conn_id: int, batch: bytes) -> None:
         """Reject a whole frame of requests by returning it to its client."""
+        self.rejections += 1
         self._large_replies.append((conn_id, FrameKind.RETURNED, batch))
 
     def send_request(self, node: int, row: tuple[int, int, int, bytes], now: float, direct: bool = False) -> None:

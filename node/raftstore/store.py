@@ -83,6 +83,8 @@ class Store(StoreContext):
         # The address of another process that runs with this node id, if that is why the node stopped.
         self.superseded_by = ""
         self.removed_from_cluster = False  # The node stopped because it was removed, not because of a failure.
+        # Sees each reply to another process, once the node is monitored.
+        self.on_reply: Callable[[Request, object], None] | None = None
         self.outbox = Outbox(hooks.routes.address)
         self.admission = RequestAdmission()
         self.local_reader = LocalReader(self)
@@ -385,6 +387,8 @@ class Store(StoreContext):
                 body = OVERLOADED_BODY
         if self.admission.total:
             self.admission.completed.append(request)
+        if self.on_reply is not None:
+            self.on_reply(request, reply)
         self.outbox.send_reply(request.conn_id, request.request_id, body)
 
     def reject_read_if_over_budget(self, request: Request) -> bool:

@@ -5,7 +5,10 @@ certificates, so that file should not be kept on the nodes. The commands are in 
 """
 
 import os
+import re
+from collections.abc import Sequence
 from dataclasses import dataclass
+from ipaddress import ip_address
 from pathlib import Path
 
 from cryptography import x509
@@ -17,13 +20,17 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from argosy.node.base.clock import days_from_now, days_until
 from argosy.node.base.errors import NodeError
 from argosy.node.base.files import write_atomic
+from argosy.node.transport.address import is_ip_literal
+
+_HOST_NAME = re.compile(r"(?=.{1,253}$)(\*\.)?([\w-]{1,63}\.)*[\w-]{1,63}", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
 class CertificateInfo:
     """A summary of a certificate. `expires` is a UTC date, and `fingerprint` is a prefix of its SHA-256 hash.
 
-    `user` is the common name of a client certificate, and empty for any other.
+    `user` is the common name of a client certificate, and empty for any other. `expires_at` is the expiry as a Unix
+    time, and `hosts` has the host names and IP addresses for which the certificate is valid.
     """
 
     file: str
@@ -32,6 +39,8 @@ class CertificateInfo:
     days_left: int
     fingerprint: str
     user: str = ""
+    expires_at: float = 0.0
+    hosts: tuple[str, ...] = ()
 
 
 def read_certificates(directory: str | Path, pattern: str = "*.crt") -> list[CertificateInfo]:
@@ -51,7 +60,24 @@ def _describe(file: str, certificate: x509.Certificate) -> CertificateInfo:
     expires, fingerprint = certificate.not_valid_after_utc, certificate.fingerprint(hashes.SHA256()).hex()[:16]
     purpose, names = _purpose(certificate), certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     user = str(names[0].value) if purpose == "a client" and names else ""
-    return CertificateInfo(file, purpose, f"{expires:%Y-%m-%d}", days_until(expires), fingerprint, user)
+    date, hosts = f"{expires:%Y-%m-%d}", _hosts(certificate)
+    return CertificateInfo(file, purpose, date, days_until(expires), fingerprint, user, expires.timestamp(), hosts)
+
+
+def _hosts(certificate: x509.Certificate) -> tuple[str, ...]:
+    try:
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return ()
+    return tuple(str(each.value) for each in names if isinstance(each, x509.DNSName | x509.IPAddress))
+
+
+def _alternative_name(host: str) -> x509.GeneralName:
+    if is_ip_literal(host):
+        return x509.IPAddress(ip_address(host))
+    if not _HOST_NAME.fullmatch(host):
+        raise NodeError(f"{host!r} is not an ASCII host name or an IP address; give it without a port or scheme")
+    return x509.DNSName(host)
 
 
 def _load_certificates(file: Path) -> list[x509.Certificate]:
@@ -102,13 +128,15 @@ def create_certificate(
     is_node: bool = True,
     days: int = 3650,
     user: str = "",
+    hosts: Sequence[str] = (),
 ) -> bool:
     """Write `<name>.crt`, `<name>.key` and a copy of `ca.crt` into `directory`, signed by the CA in `ca_directory`.
 
     Only with `is_node` may the holder accept connections and act as a node. An existing key is kept, and its
-    certificate is replaced atomically. The common name is `user`, or else `name`. Returns whether a new key was
-    created. Raises `NodeError`.
+    certificate is replaced atomically. The common name is `user`, or else `name`. HTTPS clients accept the
+    certificate for `hosts`. Returns whether a new key was created. Raises `NodeError`.
     """
+    names = [_alternative_name(host) for host in dict.fromkeys(hosts)]
     issuer, issuer_key = _load_authority(Path(ca_directory))
     directory = _ensure_directory(directory)
     trusted = directory / "ca.crt"
@@ -129,17 +157,21 @@ def create_certificate(
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
         .add_extension(_authority_key_identifier(issuer, issuer_key), critical=False)
     )
+    if names:
+        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
     if is_new_key:
         _write_new_file(key_file, _encode_key(key))
-    try:
-        write_atomic(
-            directory, f"{name}.crt", builder.sign(issuer_key, hashes.SHA256()).public_bytes(Encoding.PEM), 0o644
-        )
-    except OSError as error:
-        raise NodeError(f"cannot write {directory / name}.crt: {error.strerror}") from error
+    _replace_certificate(directory / f"{name}.crt", builder.sign(issuer_key, hashes.SHA256()))
     if not trusted.exists():
         _write_new_file(trusted, issuer.public_bytes(Encoding.PEM))
     return is_new_key
+
+
+def _replace_certificate(path: Path, certificate: x509.Certificate) -> None:
+    try:
+        write_atomic(path.parent, path.name, certificate.public_bytes(Encoding.PEM), 0o644)
+    except OSError as error:
+        raise NodeError(f"cannot write {path}: {error.strerror}") from error
 
 
 def _load_authority(directory: Path) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:

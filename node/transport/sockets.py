@@ -16,6 +16,7 @@ from argosy.node.transport.address import format_address, is_loopback, parse_add
 
 READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
 BACKLOG: Final = 1024
+REMOTE_ADVICE = "configure TLS, or allow insecure connections explicitly"
 ACCEPTS_PER_POLL_MAX: Final = 64
 ACCEPT_PAUSE_SECONDS: Final = 0.5  # The pause in accepting when the process is out of file descriptors.
 TCP_TIMEOUT_SECONDS: Final = 10  # TCP gives up on an unresponsive peer after this.
@@ -249,9 +250,7 @@ def open_listening_socket(address: str, allow_remote: bool) -> Socket:
     if isinstance(endpoints, str):
         raise AddressError(endpoints)
     if not allow_remote and not all(is_loopback(sockaddr[0]) for _, sockaddr in endpoints):
-        raise AddressError(
-            f"other machines can reach {address}; configure TLS, or allow insecure connections explicitly"
-        )
+        raise AddressError(f"other machines can reach {address}; {REMOTE_ADVICE}")
     family, sockaddr = endpoints[0]
     listener = socket.socket(family, socket.SOCK_STREAM)
     try:

@@ -37,7 +37,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "cryptography": ("node/transport/tls.py", "node/transport/certificates.py"),
     "sortedcontainers": ("node/*", "ranges/*", "txn/*", "sql_lite_frontend/storage/*", "argosy/testing/*"),
     "structlog": ("argosy/gateway/base/log.py",),
-    "hypercorn": (GATEWAY,),
+    "hypercorn": ("argosy/gateway/base/server.py",),
+    "prometheus_client": ("argosy/gateway/http/metrics.py",),
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
@@ -67,7 +68,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "select": ("node/storage/state/writer_client.py", "bench/harness/wire/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
     "http": ("argosy/api/coordination/recipes/checks.py", "bench/*"),
-    "ssl": ("node/transport/tls.py",),
+    "ssl": ("node/transport/tls.py", "argosy/gateway/base/server.py"),
     # threads and processes
     "threading": (
         "node/storage/log/store.py",

@@ -56,6 +56,7 @@ class GcWorker:
         self._router = router
         self._resolver = resolver
         self._pause_seconds = pause_seconds
+        self.completed_passes = self.failed_passes = self.removed_rows = 0
 
     def collect(
         self,
@@ -78,9 +79,11 @@ class GcWorker:
             while key < MAX_KEY:
                 end = yield from self._run_step_on_range(key, step)
                 if end is None:
+                    self.failed_passes += 1
                     return False
                 key = end
             key = MIN_KEY
+        self.completed_passes += 1
         return True
 
     def _run_step_on_range(self, key: bytes, step: Callable[[bytes], Coro[bool]]) -> Coro[bytes | None]:
@@ -138,6 +141,8 @@ class GcWorker:
             if type(reply) is DiskFull and limit > 1:
                 limit //= 2
                 continue
+            if type(reply) is GcResponse:
+                self.removed_rows += reply.removed
             if limit < GC_BATCH_ROWS and type(reply) is GcResponse and reply.resume_key is not None:
                 reply = yield from self._call(key, FindGarbage(reply.resume_key))
             if type(reply) is not GcResponse:

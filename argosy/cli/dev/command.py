@@ -32,8 +32,8 @@ from argosy.node.transport.address import parse_address
 def dev_command(nodes: int | None, data: Path | None, port: int) -> None:
     """Run a local cluster in this terminal, until Ctrl-C or SIGTERM.
 
-    The command waits until the cluster is ready, prints how to connect, and shows the logs of the nodes. If a node
-    dies, the others keep running. Only this machine can connect.
+    The command waits until the cluster is ready, prints how to connect and where the web console is, and shows the
+    logs of the nodes. If a node dies, the others keep running. Only this machine can connect.
     """
     if failure := trio.run(run_cluster, nodes, data, port):
         raise click.ClickException(failure)

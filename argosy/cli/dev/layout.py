@@ -7,12 +7,13 @@ from pathlib import Path
 
 import click
 
-from argosy.node.transport.address import format_address
+from argosy.node.transport.address import format_address, parse_address
 
 HOST = "127.0.0.1"
 DEFAULT_NODES = 3
 NODES_MAX = 9
 PORT_MAX = 65_535
+HTTP_PORT_OFFSET = 100  # A node serves HTTP this far above its own port, if that port is free.
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +50,17 @@ def plan_nodes(root: Path, count: int | None, first_port: int) -> list[NodePlan]
     for port in ports.values():
         _require_free(port)
     return [NodePlan(number, _directory(root, number), format_address(HOST, ports[number])) for number in numbers]
+
+
+def http_address(plan: NodePlan) -> str:
+    """Return the address of a node's gateway. The cluster should start even if the usual port is taken."""
+    port = parse_address(plan.listen)[1]
+    port = port and port + HTTP_PORT_OFFSET
+    try:
+        _require_free(port)
+    except click.ClickException:
+        port = 0
+    return format_address(HOST, port)
 
 
 def _directory(root: Path, number: int) -> Path:

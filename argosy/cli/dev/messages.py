@@ -50,6 +50,14 @@ def connection_lines(addresses: Sequence[str]) -> list[str]:
     ]
 
 
+def console_lines(addresses: Sequence[str]) -> list[str]:
+    """Return where the gateways at these addresses serve the console, or how to get it if there are none."""
+    if not addresses:
+        return ["For the web console and metrics, run pip install '.[http]' in a clone of Argosy."]
+    first, *others = (f"http://{each}/" for each in addresses)
+    return [f"Console: {first}" + (f" (also at {', '.join(others)})" if others else ""), f"Metrics: {first}metrics"]
+
+
 def format_exit(status: int) -> str:
     """Describe how a process ended, given its `returncode`."""
     if status >= 0:

@@ -17,8 +17,9 @@ from tempfile import TemporaryDirectory
 import trio
 
 from argosy.cli.dev import messages
-from argosy.cli.dev.layout import NodePlan, plan_nodes
+from argosy.cli.dev.layout import NodePlan, http_address, plan_nodes
 from argosy.cli.support.output import format_count
+from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.child_process import child_environment
 from argosy.node.base.errors import NodeError
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
@@ -38,6 +39,7 @@ class NodeProcess:
     process: trio.Process
     serving: trio.Event = field(default_factory=trio.Event)
     address: str = ""
+    http_address: str = ""
     error: str = ""
 
 
@@ -98,6 +100,7 @@ class Supervisor:
             command = [sys.executable, "-m", "argosy.cli.dev.node", "start", "--log-json"]
             command += [f"--data={plan.directory}", f"--listen={plan.listen}"]
             command += [f"--join={self._nodes[0].address}"] if self._nodes else []
+            command += [f"--http={http_address(plan)}"] if PROTOCOLS["http"].is_installed else []
             try:
                 process = await trio.lowlevel.open_process(
                     command, env=child_environment(), process_group=0,
@@ -130,6 +133,8 @@ class Supervisor:
             "The cluster is ready." if ready else "The cluster is running but not healthy; `argosy status` shows why.",
             *(f"  node {each.plan.number}   {each.address}   pid {each.process.pid}" for each in nodes),
             "",
+            *messages.console_lines([each.http_address for each in nodes if each.http_address]),
+            "",
             "Use it from another terminal:",
             *messages.connection_lines([each.address for each in nodes]),
             "",
@@ -147,6 +152,8 @@ class Supervisor:
                 if event == "serving":
                     node.address = record["address"]
                     node.serving.set()
+                elif event == "starting the gateway":
+                    node.http_address = record["http"]
                 elif event.startswith("Error: "):
                     node.error = event.removeprefix("Error: ")
                 messages.print_log(node.plan.number, record)
@@ -164,6 +171,7 @@ class Supervisor:
             self._fail(f"node {number} {ending}, and no node is left; see the log above")
         else:
             restart = shlex.join(["argosy", "start", "--data", str(node.plan.directory), "--listen", node.address])
+            restart += f" --http {node.http_address}" if node.http_address else ""
             messages.print_notice(
                 f"Node {number} {ending}; {format_count(len(live), 'node')} still running. To restart it: {restart}"
             )

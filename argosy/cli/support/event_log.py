@@ -33,18 +33,20 @@ class EventLog:
     """A buffer of the events since the last flush. It counts all of them, and keeps the first few of each kind.
 
     `log` needs the method `info`. Only `flush` calls it. `poll` runs before each flush, to add the events that no
-    callback reports.
+    callback reports. `on_event` gets the name and fields of every event, without a rate limit.
     """
 
     def __init__(self, log: Any) -> None:
         self._log = log
         self.poll: Callable[[], None] = lambda: None
+        self.on_event: Callable[[str, dict[str, object]], None] = lambda name, fields: None
         self._counts: Counter[Event] = Counter()
         self._kept: list[tuple[Event, dict[str, object]]] = []  # These are in the order in which they happened.
         self._replayed = 0
 
     def add(self, event: Event, **fields: object) -> None:
         """Record an event. Text in `fields` must already be escaped."""
+        self.on_event(event.value, fields)
         self._counts[event] += 1
         if self._counts[event] <= LINES_PER_FLUSH_MAX:
             self._kept.append((event, fields))

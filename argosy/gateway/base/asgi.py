@@ -1,22 +1,21 @@
-"""An HTTP server for ASGI applications, and an application for read-only routes."""
+"""Simple requests and responses, and an ASGI application for read-only routes."""
 
 import json
-import logging
-import socket
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from functools import partial
-from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl
 
-from hypercorn.config import Config
-from hypercorn.trio import serve
+import trio
 
-from argosy.gateway.base.context import Gateway
+from argosy.node.transport.address import is_ip_literal, is_loopback
 
 Application = Callable[[Any, Any, Any], Awaitable[None]]
 TEXT = "text/plain; charset=utf-8"
+FOREIGN_HOST_TEXT = (
+    b"without TLS, this server answers only requests for localhost; to use another host name, start the node with "
+    b"--tls-dir or --insecure\n"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,22 +50,45 @@ def json_response(value: object, status: int = 200) -> Response:
     return Response(json.dumps(value).encode() + b"\n", "application/json", status)
 
 
-def route(handlers: Mapping[str, Handler]) -> Application:
-    """Return an application that passes GET and HEAD requests to the handler of their path."""
+def route(handlers: Mapping[str, Handler], local_names: Collection[str] | None = None) -> Application:
+    """Return an application that passes GET and HEAD requests to the handler of their path.
+
+    With `local_names`, a request must be addressed to one of these hosts or to loopback. A web page could otherwise
+    read the responses by pointing its own host name at this machine (DNS rebinding).
+    """
+
+    async def respond(scope: Any) -> Response:
+        headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+        if local_names is not None and not _is_local(headers.get("host", "localhost"), local_names):
+            return Response(FOREIGN_HOST_TEXT, status=421)
+        if (handler := handlers.get(scope["path"])) is None:
+            return Response(b"not found\n", status=404)
+        if scope["method"] not in ("GET", "HEAD"):
+            return Response(b"this endpoint is read-only\n", status=405, headers={"allow": "GET, HEAD"})
+        query = dict(parse_qsl(scope["query_string"].decode("latin-1")))
+        return await handler(Request(scope["path"], query, headers, (scope.get("client") or ("",))[0]))
 
     async def application(scope: Any, receive: Any, send: Any) -> None:
-        if (handler := handlers.get(scope["path"])) is None:
-            response = Response(b"not found\n", status=404)
-        elif scope["method"] not in ("GET", "HEAD"):
-            response = Response(b"this endpoint is read-only\n", status=405, headers={"allow": "GET, HEAD"})
-        else:
-            headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
-            query = dict(parse_qsl(scope["query_string"].decode("latin-1")))
-            host = (scope.get("client") or ("",))[0]
-            response = await handler(Request(scope["path"], query, headers, host))
-        await send_response(send, response)
+        if scope["type"] == "websocket":
+            await send({"type": "websocket.close"})
+            return
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_discard_body, receive)
+            await send_response(send, await respond(scope))
+            nursery.cancel_scope.cancel()
 
     return application
+
+
+async def _discard_body(receive: Any) -> None:
+    """Read and drop a request's body. The server's queue is bounded, and a full one would block the connection."""
+    while True:
+        await receive()
+
+
+def _is_local(host_header: str, local_names: Collection[str]) -> bool:
+    name = (host_header[1:].partition("]")[0] if host_header.startswith("[") else host_header.partition(":")[0]).lower()
+    return is_loopback(name) if is_ip_literal(name) else name == "localhost" or name in local_names
 
 
 async def send_response(send: Any, response: Response) -> None:
@@ -81,25 +103,3 @@ async def send_response(send: Any, response: Response) -> None:
     encoded = [(name.encode(), value.encode()) for name, value in headers.items()]
     await send({"type": "http.response.start", "status": response.status, "headers": encoded})
     await send({"type": "http.response.body", "body": response.body})
-
-
-async def serve_application(gateway: Gateway, listener: socket.socket, application: Application) -> None:
-    """Serve HTTP/1.1 and HTTP/2 on a listening socket until cancelled, with TLS if the node uses it."""
-    config = Config()
-    config.bind = [f"fd://{listener.detach()}"]
-    config.errorlog = logging.getLogger("argosy.gateway")
-    config.include_server_header = False
-    if gateway.config.tls_dir is not None:
-        config.certfile, config.keyfile = (str(Path(gateway.config.tls_dir, f"node.{each}")) for each in ("crt", "key"))
-    await serve(partial(_only_http, application), config, mode="asgi")
-
-
-async def _only_http(application: Application, scope: Any, receive: Any, send: Any) -> None:
-    """Pass HTTP requests on, refuse WebSockets, and acknowledge the server's startup and shutdown."""
-    if scope["type"] == "http":
-        await application(scope, receive, send)
-    elif scope["type"] == "websocket":
-        await send({"type": "websocket.close"})
-    else:
-        for _ in ("startup", "shutdown"):
-            await send({"type": (await receive())["type"] + ".complete"})

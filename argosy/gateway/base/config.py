@@ -6,15 +6,21 @@ from dataclasses import asdict, dataclass
 
 @dataclass(frozen=True, slots=True)
 class GatewayConfig:
-    """The gateway's node, and how to serve. `listeners` maps protocol names to inherited file descriptors."""
+    """The gateway's node, and how to serve.
+
+    `node_address` reaches the node from this machine. `listeners` maps protocol names to inherited file descriptors,
+    and `hosts` has their hosts as the operator wrote them.
+    """
 
     node: int
     node_address: str
     node_pid: int
+    data_dir: str
     tls_dir: str | None
     insecure: bool
     log_json: bool
     listeners: dict[str, int]
+    hosts: list[str]
 
     def to_json(self) -> str:
         """Encode the settings for the child's command line. They contain no secrets."""

@@ -5,14 +5,36 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+import trio
+
 from argosy.gateway.base.config import GatewayConfig
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.codec import Message
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import Coro, Send
 from argosy.runtime.aio.runner import TaskRunner
 from argosy.runtime.aio.trio import TrioHost
 from argosy.runtime.remote import ClusterConnection
+from argosy.txn.client.connection.client import SEED_NODE
 from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
+
+
+class NodeConnection(ClusterConnection):
+    """A connection that dials its own node at a local address, and keeps trying for as long as the node is silent."""
+
+    def __init__(self, config: GatewayConfig) -> None:
+        super().__init__(config.node_address, config.tls_dir, cert_name="node")
+        self._config = config
+        self.client.range_cache.update_addresses([(config.node, config.node_address)])
+
+    def _dial(self, node: int, address: str, now: float) -> None:
+        super()._dial(node, self._config.node_address if node in (SEED_NODE, self._config.node) else address, now)
+
+    @property
+    def connect_failed(self) -> bool:
+        """False, because the gateway must report a node that does not answer."""
+        return False
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,10 +55,20 @@ class Gateway:
         """Run a coroutine on the connection. Cancelling the calling task closes the coroutine."""
         return await self.runner.run(coroutine)
 
+    async def ask_node(self, node: int, message: Message, seconds: float) -> Any:
+        """Send a service request to one node, once. Returns the reply, or None after `seconds`."""
+
+        def send() -> Coro[Any]:
+            return (yield Send(node, PD_GROUP_ID, 0, message, seconds))
+
+        with trio.move_on_after(seconds):  # The connection may extend a timeout.
+            return await self.run(send())
+        return None
+
 
 @contextmanager
 def open_gateway(config: GatewayConfig, log: Any) -> Iterator[Gateway]:
     """Prepare the connection in a trio task. Health checks must always answer, so this does not wait for it."""
-    connection = ClusterConnection(config.node_address, config.tls_dir, cert_name="node")
+    connection = NodeConnection(config)
     with closing(connection), closing(TaskRunner(connection, TrioHost())) as runner:
         yield Gateway(config, connection, runner, log)

@@ -2,4 +2,6 @@
 
 - `server`: the table of routes.
 - `health`: the liveness and readiness checks.
+- `metrics`: `/metrics`. The alert rules for them are in `alerts.yml`.
+- `console`: the web console.
 """

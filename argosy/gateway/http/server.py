@@ -1,14 +1,42 @@
-"""The routes of `argosy start --http`."""
+"""The routes of `argosy start --http`. Only the console shows keys, so only the console needs a login."""
 
 import socket
-from functools import partial
+from contextlib import suppress
 
-from argosy.gateway.base.asgi import Handler, route, serve_application
+import trio
+
+from argosy.gateway.access.basic import require_login
+from argosy.gateway.access.logins import Logins
+from argosy.gateway.base.asgi import Handler, route
 from argosy.gateway.base.context import Gateway
-from argosy.gateway.http.health import check_ready
+from argosy.gateway.base.server import serve_application
+from argosy.gateway.http.console.feed import ConsoleFeed
+from argosy.gateway.http.console.pages import console_handlers, static_file
+from argosy.gateway.http.health import HealthCheck
+from argosy.gateway.http.metrics import ALERT_RULES, MetricsPage
+from argosy.node.transport.address import is_loopback
+from argosy.txn.protocol.errors import Unavailable
 
 
 async def serve(gateway: Gateway, listener: socket.socket) -> None:
     """Serve until cancelled."""
-    handlers: dict[str, Handler] = {"/health/ready": partial(check_ready, gateway)}
-    await serve_application(gateway, listener, route(handlers))
+    config, logins, feed = gateway.config, Logins(gateway), ConsoleFeed(gateway)
+    handlers: dict[str, Handler] = {
+        "/health/live": HealthCheck(gateway, readiness=False),
+        "/health/ready": HealthCheck(gateway, readiness=True),
+        "/metrics": MetricsPage(gateway),
+        "/alerts.yml": static_file(ALERT_RULES),
+        **{path: require_login(logins, handler) for path, handler in console_handlers(feed).items()},
+    }
+    is_private = config.tls_dir is None and not config.insecure and is_loopback(listener.getsockname()[0])
+    local_names = {host.lower() for host in config.hosts} if is_private else None
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(_learn_access_rules, logins)
+        nursery.start_soon(feed.run)
+        await serve_application(gateway, listener, route(handlers, local_names))
+
+
+async def _learn_access_rules(logins: Logins) -> None:
+    """Find out now whether logins are needed, so that the console also opens during a later outage."""
+    with suppress(Unavailable):
+        await logins.rules()

@@ -24,7 +24,7 @@ async def _serve(config: GatewayConfig, log: Any) -> None:
         async with trio.open_nursery() as nursery:
             for name, descriptor in config.listeners.items():
                 nursery.start_soon(servers[name].serve, gateway, socket.socket(fileno=descriptor))
-            log.info("the gateway is serving", pid=os.getpid())
+            log.info("the gateway is running", gateway_pid=os.getpid())
             # Only Linux tells a process that its parent has died. A broken connection needs a new process too.
             while os.getppid() == config.node_pid and gateway.connection.stop_reason is None:
                 with trio.move_on_after(PARENT_CHECK_SECONDS):

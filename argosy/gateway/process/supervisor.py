@@ -11,8 +11,9 @@ from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.child_process import private_descriptor, start_child, stop_child
 from argosy.node.base.clock import Clock
-from argosy.node.transport.address import format_address
-from argosy.node.transport.sockets import open_listening_socket
+from argosy.node.base.errors import AddressError
+from argosy.node.transport.address import format_address, is_wildcard, parse_address
+from argosy.node.transport.sockets import REMOTE_ADVICE, open_listening_socket
 
 CHILD_MODULE = "argosy.gateway.process.child"
 RESTART_SECONDS_MIN = 0.1
@@ -29,9 +30,22 @@ def open_listeners(addresses: Mapping[str, str | None], allow_remote: bool) -> I
         for name, address in addresses.items():
             if address is not None:
                 PROTOCOLS[name].require_installed()
-                descriptor = private_descriptor(open_listening_socket(address, allow_remote).detach())
-                listeners[name] = stack.enter_context(socket.socket(fileno=descriptor))
+                listeners[name] = stack.enter_context(_listen(PROTOCOLS[name].option, address, allow_remote))
         yield listeners
+
+
+def _listen(option: str, address: str, allow_remote: bool) -> socket.socket:
+    try:
+        return socket.socket(fileno=private_descriptor(open_listening_socket(address, allow_remote).detach()))
+    except AddressError as error:
+        reason = str(error).replace(REMOTE_ADVICE, "pass --tls-dir, or --insecure to run without TLS")
+        raise AddressError(f"{option}: {reason}") from error
+
+
+def local_address(bound: str) -> str:
+    """Return the address at which this machine reaches a listener. An advertised address may not lead back to it."""
+    host, port = parse_address(bound)
+    return format_address("::1" if ":" in host else "127.0.0.1", port) if is_wildcard(host) else bound
 
 
 def bound_addresses(listeners: Listeners) -> dict[str, str]:
@@ -41,10 +55,7 @@ def bound_addresses(listeners: Listeners) -> dict[str, str]:
 
 @contextmanager
 def running_gateway(config: GatewayConfig, log: Any) -> Iterator[None]:
-    """Keep a gateway running during the block, if it has anything to serve."""
-    if not config.listeners:
-        yield
-        return
+    """Keep a gateway running during the block."""
     supervisor = _Supervisor(config, log)
     thread = threading.Thread(target=supervisor.run, name="argosy-gateway", daemon=True)
     thread.start()

@@ -104,6 +104,8 @@ class LogStore:
         self._last_written = 0  # The number of the last record that the background thread has written.
         self._last_queued = 0  # The number of the last record that was queued for that thread.
         self._closing = threading.Event()
+        # Gets the seconds of each write and sync of the WAL, in the thread that wrote it, once the node is monitored.
+        self.on_sync: Callable[[float], None] | None = None
         self.space = DiskSpaceMonitor(self._path, owner=self, reserve_divisor=LOG_RESERVE_DIVISOR)
         try:
             make_directory(self._path)
@@ -313,7 +315,12 @@ class LogStore:
         return writes, True
 
     def _append_to_wal(self, writes: Sequence[PendingWrite]) -> bool:
-        return self._wal.append(writes[0].number, [write.value for write in writes])
+        on_sync = self.on_sync
+        started_at = 0.0 if on_sync is None else self.space.now()
+        appended = self._wal.append(writes[0].number, [write.value for write in writes])
+        if appended and on_sync is not None:
+            on_sync(self.space.now() - started_at)
+        return appended
 
     def _checkpoint(self, writes: Sequence[PendingWrite]) -> None:
         """Move the WAL's records and `writes` into LMDB. After a failed attempt, retry the writes that it planned."""

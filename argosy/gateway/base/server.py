@@ -1,0 +1,115 @@
+"""An HTTP server for ASGI applications, with limits on what a client can hold.
+
+Hypercorn speaks the protocol on each connection. Its own accept loop has no limit on connections and cannot load a
+renewed certificate, so this module accepts them.
+"""
+
+import logging
+import socket
+import ssl
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import trio
+from hypercorn.app_wrappers import ASGIWrapper
+from hypercorn.config import Config
+from hypercorn.trio.tcp_server import TCPServer
+from hypercorn.trio.worker_context import WorkerContext
+
+from argosy.gateway.base.asgi import Application
+from argosy.gateway.base.context import Gateway
+from argosy.node.transport.tls import file_signature
+
+CONNECTIONS_MAX: Final = 256
+HEADER_BYTES_MAX: Final = 16 << 10
+STREAMS_MAX: Final = 16  # concurrent HTTP/2 requests on one connection
+IDLE_SECONDS: Final = 20  # for a TLS handshake, for the headers of the next request, and for a client to read
+
+_log = logging.getLogger("argosy.gateway")
+
+
+class ServerCertificate:
+    """The node's certificate as a TLS server presents it. Renewed files take effect for the next connection."""
+
+    def __init__(self, directory: str, protocols: list[str]) -> None:
+        self._paths = [Path(directory, "node.crt"), Path(directory, "node.key")]
+        self._protocols = protocols
+        self._signature = file_signature(self._paths)
+        self._context = self._load()
+
+    def _load(self) -> ssl.SSLContext:
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        context.load_cert_chain(*self._paths)
+        context.set_alpn_protocols(self._protocols)
+        return context
+
+    def context(self) -> ssl.SSLContext:
+        """Return the context for a new connection. Unusable files, which the node logs, leave the previous one."""
+        if (signature := file_signature(self._paths)) != self._signature:
+            self._signature = signature
+            with suppress(OSError):
+                self._context = self._load()
+        return self._context
+
+
+class _TimedStream(trio.abc.Stream):
+    """A stream that breaks if its client stops reading. Hypercorn would wait forever, shielded from cancellation."""
+
+    def __init__(self, stream: trio.SocketStream) -> None:
+        self._stream, self.socket = stream, stream.socket
+
+    async def send_all(self, data: bytes | bytearray | memoryview) -> None:
+        with trio.move_on_after(IDLE_SECONDS):
+            return await self._stream.send_all(data)
+        self.socket.close()
+        raise trio.BrokenResourceError
+
+    async def wait_send_all_might_not_block(self) -> None:
+        await self._stream.wait_send_all_might_not_block()
+
+    async def receive_some(self, max_bytes: int | None = None) -> bytes:
+        return await self._stream.receive_some(max_bytes)
+
+    async def aclose(self) -> None:
+        await self._stream.aclose()
+
+
+def _hypercorn_config() -> Config:
+    config = Config()
+    config.errorlog, config.include_server_header = _log, False
+    config.h11_max_incomplete_size = config.h2_max_header_list_size = HEADER_BYTES_MAX
+    config.h2_max_concurrent_streams = STREAMS_MAX
+    config.ssl_handshake_timeout = config.keep_alive_timeout = config.read_timeout = IDLE_SECONDS
+    return config
+
+
+async def serve_application(gateway: Gateway, listener: socket.socket, application: Application) -> None:
+    """Serve HTTP/1.1 and HTTP/2 on a listening socket until cancelled, with TLS if the node uses it.
+
+    At the limit, a new connection displaces the oldest one. Idle clients therefore cannot fail a health check.
+    """
+    config, context, tls_dir = _hypercorn_config(), WorkerContext(None), gateway.config.tls_dir
+    certificate = None if tls_dir is None else ServerCertificate(tls_dir, config.alpn_protocols)
+    wrapper, state = ASGIWrapper(application), dict[str, Any]()
+    connections: dict[trio.SocketStream, None] = {}  # oldest first
+
+    async def serve_connection(accepted: trio.SocketStream) -> None:
+        if len(connections) >= CONNECTIONS_MAX:
+            oldest = next(iter(connections))
+            del connections[oldest]
+            oldest.socket.close()
+        connections[accepted] = None
+        stream: Any = _TimedStream(accepted)
+        if certificate is not None:
+            stream = trio.SSLStream(stream, certificate.context(), server_side=True, https_compatible=True)
+        try:
+            await TCPServer(wrapper, config, context, state, stream).run()
+        except* (trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError):
+            pass
+        except* Exception:  # One client's malformed input must not end the other connections.
+            _log.warning("the gateway closed a connection after an error", exc_info=True)
+        finally:
+            connections.pop(accepted, None)
+
+    await trio.serve_listeners(serve_connection, [trio.SocketListener(trio.socket.from_stdlib_socket(listener))])

@@ -1,0 +1,9 @@
+"""The read-only web console. One task polls the cluster, and all viewers get the documents that it has prepared.
+
+- `pages`: the routes, and the Content-Security-Policy.
+- `feed`: the task that polls, and its latest documents.
+- `documents`: the JSON of the status, the nodes and the ranges.
+- `series`: throughput and latency over time, from the nodes' counters.
+- `events`: the nodes' recent events, merged into one list.
+- `static/`: the page and its scripts, which browsers run as they are.
+"""

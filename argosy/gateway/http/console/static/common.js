@@ -1,0 +1,51 @@
+// Formatting, and the creation of elements. Text from the cluster enters the page only as text nodes.
+
+export const byId = (id) => document.getElementById(id);
+
+export function element(tag, className, ...children) {
+  const created = document.createElement(tag);
+  if (className) created.className = className;
+  created.append(...children);
+  return created;
+}
+
+/** Replace the children of an element unless they are equal, so that an update keeps a selection of text. */
+export function fill(id, children) {
+  const parent = byId(id);
+  const nodes = children.map((each) => (typeof each === "string" ? new Text(each) : each));
+  const isEqual = nodes.length === parent.childNodes.length && nodes.every((each, i) => each.isEqualNode(parent.childNodes[i]));
+  if (!isEqual) parent.replaceChildren(...nodes);
+}
+
+export function keyElement(tag, key) {
+  return Object.assign(element(tag, "key", key), { title: key });
+}
+
+export const whole = (number) => Math.round(number).toLocaleString("en-US");
+export const rate = (number) => (number > 0 && number < 10 ? number.toFixed(1) : whole(number));
+export const counted = (count, noun) => `${whole(count)} ${noun}${count === 1 ? "" : "s"}`;
+export const clockTime = (seconds) => new Date(seconds * 1000).toLocaleTimeString("en-GB");
+
+export function duration(seconds) {
+  if (seconds === null || seconds === undefined) return "–";
+  return seconds >= 1 ? `${+seconds.toPrecision(2)} s` : `${+(seconds * 1000).toPrecision(2)} ms`;
+}
+
+export function size(bytes) {
+  const unit = Math.min(4, Math.floor(Math.log2(bytes || 1) / 10));
+  return `${+(bytes / 1024 ** unit).toFixed(1)} ${["B", "KiB", "MiB", "GiB", "TiB"][unit]}`;
+}
+
+/** Clear a canvas, size it for the screen, and return its context, its size in CSS pixels and the theme's values. */
+export function startDrawing(canvas) {
+  const { clientWidth: width, clientHeight: height } = canvas;
+  canvas.width = width * devicePixelRatio;
+  canvas.height = height * devicePixelRatio;
+  const context = canvas.getContext("2d");
+  context.scale(devicePixelRatio, devicePixelRatio);
+  context.font = "11px system-ui, sans-serif";
+  context.textBaseline = "middle";
+  const style = getComputedStyle(canvas);
+  const values = {};
+  return { context, width, height, theme: (name) => (values[name] ??= style.getPropertyValue(`--${name}`).trim()) };
+}

@@ -1,0 +1,55 @@
+// The list of ranges, and the changes between two such lists.
+
+export function parseRanges(rows) {
+  return rows.map(([id, start, leader, voters, learners, bytes, load], index) => {
+    return { id, index, start, end: rows[index + 1]?.[1] ?? null, leader, voters, learners, bytes, load };
+  });
+}
+
+/** Return "unavailable", "at risk" or "". `down` is the set of nodes that are down. */
+export function condition(range, down) {
+  const live = range.voters.filter((node) => !down.has(node)).length;
+  if (2 * live <= range.voters.length) return "unavailable";
+  return live < range.voters.length || !range.leader ? "at risk" : "";
+}
+
+/** Return the splits, merges, replica moves and leader changes that lead from one list to the next. */
+export function findChanges(before, after) {
+  const previous = new Map(before.map((range) => [range.id, range]));
+  const current = new Set(after.map((range) => range.id));
+  const changes = [];
+  for (const range of before.length ? after : []) {
+    const { id } = range;
+    const old = previous.get(id);
+    if (!old) {
+      changes.push({ id, kind: "split" });
+      continue;
+    }
+    const oldNeighbor = before[old.index + 1];
+    if (oldNeighbor && !current.has(oldNeighbor.id)) changes.push({ id, kind: "merge" });
+    const from = old.voters.find((node) => !range.voters.includes(node));
+    // A poll may catch a move in the middle, when both the old and the new replica vote.
+    const to = range.voters.find((node) => !old.voters.includes(node)) ?? old.newVoter;
+    if (to !== undefined && from === undefined && !old.newVoter) range.newVoter = to;
+    if (to !== undefined && (from !== undefined || range.newVoter)) changes.push({ id, kind: "move", from, to });
+    else if (old.leader && range.leader && old.leader !== range.leader) {
+      changes.push({ id, kind: "leader", from: old.leader, to: range.leader });
+    }
+  }
+  return changes;
+}
+
+/** Return the range that holds a key as the console shows it. Keys that are not text are found only approximately. */
+export function findKey(ranges, key) {
+  const wanted = sortKey(key);
+  return ranges.findLast((range, index) => index === 0 || sortKey(range.start) <= wanted);
+}
+
+const SPACES = { system: "01", sql: "20", coordination: "30" };
+
+/** Undo the formatting of a range key, into hexadecimal. */
+function sortKey(shown) {
+  const [, space, key] = /^(?:(system|sql|coordination|0x[0-9a-f]{2}):)?(.*)$/s.exec(shown === "·" ? "" : shown);
+  const toHex = (text) => Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return (SPACES[space] ?? space?.slice(2) ?? "10") + (/^0x([0-9a-f]{2})+$/.test(key) ? key.slice(2) : toHex(key));
+}

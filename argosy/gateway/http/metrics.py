@@ -1,0 +1,172 @@
+"""`/metrics`: a node's figures in the text format of Prometheus. docs/operations.md lists them."""
+
+import shutil
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import accumulate
+from pathlib import Path
+from typing import Final
+
+import trio
+from prometheus_client import CollectorRegistry, Metric, ProcessCollector, generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
+from prometheus_client.utils import floatToGoString
+
+from argosy.gateway.base.asgi import Request, Response
+from argosy.gateway.base.config import GatewayConfig
+from argosy.gateway.base.context import Gateway
+from argosy.gateway.base.shared import SharedQuery
+from argosy.node.base.errors import NodeError
+from argosy.node.transport.certificates import read_certificates
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.runtime.monitoring.messages import BUCKET_SECONDS, Buckets, GetNodeMetrics, NodeMetricsResponse
+
+ALERT_RULES: Final = Path(__file__).with_name("alerts.yml")
+CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+SCRAPE_TIMEOUT_SECONDS: Final = 3.0
+MACHINE_TIMEOUT_SECONDS: Final = 1.0
+FRESH_SECONDS: Final = 0.05
+_BOUNDS: Final = [*map(floatToGoString, BUCKET_SECONDS), "+Inf"]
+
+# The help texts of `NodeMetricsResponse.values`.
+COUNTERS: Final = {
+    "elections": "Raft elections that this node has won, including leadership transfers.",
+    "snapshots_restored": "Copies of ranges that this node has received.",
+    "busy_seconds": "Time in which the node's event loop was not waiting for work.",
+    "overload_rejections": "Frames of requests that admission control has rejected, in whole or in part.",
+    "gc_passes": "Garbage collection passes that this node has completed.",
+    "gc_failed_passes": "Garbage collection passes that this node could not complete.",
+    "gc_removed_rows": "Rows that this node's garbage collection passes have removed, in the whole cluster.",
+    "watch_changes": "Changes that this node has sent to watches.",
+    "watch_rejections": "Requests of watches that this node has refused at a limit.",
+    "leases_granted": "TTL leases that this node has granted.",
+    "leases_renewed": "Keep-alives of TTL leases that this node has accepted.",
+    "leases_expired": "TTL leases that have expired on this node.",
+    "leases_revoked": "TTL leases that were revoked on this node.",
+}
+GAUGES: Final = {
+    "replicas": "Replicas on this node, including that of the placement driver.",
+    "leaders": "Raft groups that this node leads.",
+    "replicas_without_quorum": "Replicas on this node that cannot reach a majority of their group.",
+    "apply_lag_entries": "Committed log entries that this node's replicas have not applied yet.",
+    "memtable_load_ratio": "Applied data that is not durable in the state store yet, as a share of its limit.",
+    "writes_stalled": "Whether the node rejects writes because its disk is full or does not respond.",
+    "disk_headroom_bytes": "Data that the node can still take before it rejects writes, including reusable space.",
+    "watches": "Watches that this node serves, counted per range.",
+    "watch_buffer_bytes": "Recent versions that this node keeps in memory for watches.",
+    "leases": "TTL leases in the ranges that this node leads.",
+}
+
+
+@dataclass(slots=True, eq=False)
+class _Families:
+    """A collector of finished metric families."""
+
+    families: list[Metric]
+
+    def collect(self) -> Iterable[Metric]:
+        return self.families
+
+
+class MetricsPage:
+    """The handler of `/metrics`. If the node does not answer, the page still has `argosy_node_up` and the machine."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._page = SharedQuery(self._scrape, FRESH_SECONDS)
+        self._process = ProcessCollector(pid=lambda: gateway.config.node_pid, registry=CollectorRegistry())
+        self._disk_thread = trio.CapacityLimiter(1)
+
+    async def __call__(self, _: Request) -> Response:
+        """Return the page."""
+        return Response(await self._page.get(), CONTENT_TYPE)
+
+    async def _scrape(self) -> bytes:
+        config = self._gateway.config
+        reply = await self._gateway.ask_node(config.node, GetNodeMetrics(True), SCRAPE_TIMEOUT_SECONDS)
+        is_up = isinstance(reply, NodeMetricsResponse)
+        families = [_gauge("node_up", "Whether the node has answered this scrape.", is_up), *self._process.collect()]
+        families.append(_gauge("node_id", "The id of the node.", config.node))
+        if is_up:
+            families += node_families(reply)
+        with trio.move_on_after(MACHINE_TIMEOUT_SECONDS):  # A stalled disk must not hold up the health checks.
+            families += await trio.to_thread.run_sync(
+                lambda: list(_machine_families(config)), abandon_on_cancel=True, limiter=self._disk_thread
+            )
+        registry = CollectorRegistry()
+        registry.register(_Families(families))
+        return generate_latest(registry)
+
+
+def node_families(reply: NodeMetricsResponse) -> Iterator[Metric]:
+    """Yield the metrics in a node's reply."""
+    requests = CounterMetricFamily(
+        "argosy_requests", "Requests that this node has answered.", labels=["kind", "outcome"]
+    )
+    for kind, outcome, count in reply.requests:
+        requests.add_metric([kind, outcome], count)
+    aborts = CounterMetricFamily(
+        "argosy_aborts", "Commits that this node has answered with an abort.", labels=["cause"]
+    )
+    for cause, count in reply.aborts.items():
+        aborts.add_metric([cause], count)
+    text = "Time from the arrival of a request to its reply. Frequent requests are sampled."
+    latencies = HistogramMetricFamily("argosy_request_duration_seconds", text, labels=["kind"])
+    for kind, buckets in reply.latencies.items():
+        _add_buckets(latencies, [kind], buckets)
+    fsyncs = HistogramMetricFamily("argosy_fsync_duration_seconds", "Time to write and sync the write-ahead log.")
+    _add_buckets(fsyncs, [], reply.fsyncs)
+    yield from (requests, aborts, latencies, fsyncs)
+    for name, value in reply.values.items():
+        if name in COUNTERS:
+            yield CounterMetricFamily(f"argosy_{name}", COUNTERS[name], value)
+        else:
+            yield _gauge(name, GAUGES[name], value)
+    text = "Whether this node leads the placement driver, and so reports the argosy_cluster metrics."
+    yield _gauge("placement_driver_leader", text, reply.cluster is not None)
+    if reply.cluster is not None:
+        yield from (_gauge(f"cluster_{name}", text, value) for name, text, value in _cluster_values(reply.cluster))
+
+
+def _cluster_values(status: ClusterStatusResponse) -> list[tuple[str, str, int]]:
+    return [
+        ("healthy", "Whether `argosy status` reports a healthy cluster.", status.healthy),
+        ("fault_tolerance", "More node failures that leave every range available.", status.fault_tolerance),
+        ("nodes", "Nodes in the cluster.", status.nodes),
+        ("silent_nodes", "Nodes without a recent heartbeat.", len(status.suspect_nodes)),
+        ("draining_nodes", "Nodes that are drained.", len(status.draining)),
+        ("broken_links", "Pairs of running nodes that cannot reach each other.", len(status.broken_links)),
+        ("ranges", "Ranges in the cluster.", status.ranges),
+        ("unavailable_ranges", "Raft groups without a live majority.", status.unavailable),
+        ("under_replicated_ranges", "Raft groups with too few live replicas.", status.under_replicated),
+        ("leaderless_ranges", "Ranges without a known leader.", status.leaderless),
+        ("changing_ranges", "Raft groups that are being moved, split or merged.", status.active_operators),
+        ("inconsistent_ranges", "Raft groups whose replicas differ without a majority.", len(status.inconsistent)),
+        ("quarantined_replicas", "Corrupt replicas that await their replacement.", len(status.quarantined)),
+        ("hot_spots", "Overloaded ranges that no split can relieve.", len(status.hot_spots)),
+    ]
+
+
+def _machine_families(config: GatewayConfig) -> Iterator[Metric]:
+    """Yield the metrics that need file I/O, which the gateway does in place of the node."""
+    with suppress(OSError):
+        usage = shutil.disk_usage(config.data_dir)
+        yield _gauge("disk_size_bytes", "Size of the file system that holds the data directory.", usage.total)
+        yield _gauge("disk_free_bytes", "Free space in the file system that holds the data directory.", usage.free)
+    if config.tls_dir is not None:
+        text = "Unix time at which a certificate expires. For a file with several, the latest."
+        expiry = GaugeMetricFamily("argosy_certificate_expiry_timestamp_seconds", text, labels=["file"])
+        for file in ("node.crt", "ca.crt"):
+            with suppress(NodeError):
+                expiry.add_metric([file], max(each.expires_at for each in read_certificates(config.tls_dir, file)))
+        yield expiry
+
+
+def _gauge(name: str, text: str, value: float) -> Metric:
+    return GaugeMetricFamily(f"argosy_{name}", text, float(value))
+
+
+def _add_buckets(family: HistogramMetricFamily, labels: list[str], buckets: Buckets) -> None:
+    counts, seconds = buckets
+    family.add_metric(labels, list(zip(_BOUNDS, accumulate(counts), strict=True)), seconds)

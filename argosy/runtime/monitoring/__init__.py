@@ -1,0 +1,7 @@
+"""A node's side of monitoring. It answers the queries from which gateways make metrics, health checks and the console.
+
+- `messages`: the queries and their replies.
+- `endpoint`: the handler that every node registers, and the node's recent events.
+- `collector`: reads the node's counters and health. It is loaded by the first query.
+- `meter`: counts and times requests.
+"""

@@ -1,0 +1,118 @@
+"""The answers to the monitoring queries, from the counters and the state of a node."""
+
+from typing import Any, Final
+
+from argosy.node.base.clock import Clock
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
+from argosy.node.protocol.messages import Done, Refused
+from argosy.node.raftstore.store import Store
+from argosy.node.storage.log.store import LogStore
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, ListNodesResponse
+from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
+from argosy.runtime.monitoring.messages import CheckNodeHealth, GetNodeMetrics, NodeMetricsResponse
+from argosy.runtime.monitoring.meter import Histogram, RequestMeter
+from argosy.txn.watch.endpoint import WatchEndpoint
+from argosy.txn.watch.messages import PollWatches
+
+PLACEMENT_DRIVER_SECONDS: Final = 1.0  # the timeout of a query to the placement driver
+_NOT_READY_STATES: Final = {"draining": "is drained", "leaving": "is being decommissioned", "removed": "was removed"}
+
+
+class Collector:
+    """The meters of one node, which run from its creation on."""
+
+    def __init__(self, store: Store, sources: MetricSources, endpoint: MonitoringEndpoint) -> None:
+        self._store, self._sources, self._endpoint = store, sources, endpoint
+        self._requests, self._fsyncs = RequestMeter(Clock().now), Histogram()
+        store.on_reply = self._requests.on_reply
+        if isinstance(sources.log_store, LogStore):
+            sources.log_store.on_sync = self._fsyncs.observe
+
+    def serve(self, message: Any) -> Coro[Any]:
+        """Serve a GetNodeMetrics or CheckNodeHealth."""
+        if isinstance(message, CheckNodeHealth):
+            reason = (yield from self._not_ready_reason()) if message.readiness else ""
+            return Refused(f"node {self._store.identity.node} {reason}") if reason else Done()
+        assert isinstance(message, GetNodeMetrics), f"unexpected request for the monitoring service: {message!r}"
+        store, cluster = self._store, None
+        if message.with_gauges and self._leads_placement_driver():
+            cluster = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, GetClusterStatus(), PLACEMENT_DRIVER_SECONDS)
+        return NodeMetricsResponse(
+            store.identity.incarnation,
+            store.now,
+            self._requests.requests(),
+            self._requests.latencies(),
+            self._requests.aborts(),
+            self._fsyncs.buckets(),
+            self._replica_values() | self._node_values() | self._service_values() if message.with_gauges else {},
+            () if message.events_after is None else self._endpoint.events_after(message.events_after),
+            cluster if isinstance(cluster, ClusterStatusResponse) else None,
+        )
+
+    def _not_ready_reason(self) -> Coro[str]:
+        """Return why clients should avoid this node, or an empty string.
+
+        A few ranges without a quorum are no reason. Every node would then be avoided, although most keys are available.
+        """
+        store = self._store
+        if self._endpoint.is_stopping:
+            return "is shutting down"
+        reply = yield from self._sources.router.call_pd(ListNodes(), PLACEMENT_DRIVER_SECONDS)
+        if not isinstance(reply, ListNodesResponse) or store.is_partitioned():
+            return "cannot reach a majority of the placement driver's members"
+        if 2 * len(store.liveness.unavailable_groups().groups) > len(store.replicas.by_group):
+            return "cannot reach a quorum for most of its replicas"
+        state = next((each.state for each in reply.nodes if each.node == store.identity.node), "removed")
+        return _NOT_READY_STATES.get(state, "")
+
+    def _leads_placement_driver(self) -> bool:
+        replica = self._store.replicas.by_group.get(PD_GROUP_ID)
+        return replica is not None and replica.raft.leader_state is not None
+
+    def _replica_values(self) -> dict[str, float]:
+        store, leaders, apply_lag = self._store, 0, 0
+        for replica in store.replicas.by_group.values():
+            raft = replica.raft
+            leaders += raft.leader_state is not None
+            apply_lag += raft.commit - raft.applied
+        events = self._endpoint.event_counts
+        return {
+            "replicas": len(store.replicas.by_group),
+            "leaders": leaders,
+            "apply_lag_entries": apply_lag,
+            "replicas_without_quorum": len(store.liveness.unavailable_groups().groups),
+            "elections": events["became range leader"] + events["became placement driver leader"],
+            "snapshots_restored": events["restored snapshot"],
+        }
+
+    def _node_values(self) -> dict[str, float]:
+        store = self._store
+        values: dict[str, float] = {
+            "busy_seconds": self._sources.busy_seconds(),
+            "overload_rejections": store.outbox.rejections,
+            "memtable_load_ratio": store.state.load(),
+            "writes_stalled": float(bool(store.write_stall_reason())),
+        }
+        if store.replicas.disk_monitors:
+            values["disk_headroom_bytes"] = min(each.write_headroom for each in store.replicas.disk_monitors)
+        return values
+
+    def _service_values(self) -> dict[str, float]:
+        watch_endpoint, sources = self._store.hooks.services[PollWatches], self._sources
+        assert isinstance(watch_endpoint, WatchEndpoint), "every node registers a watch endpoint"
+        watches, leases, gc_worker = watch_endpoint.counters, sources.lease_keeper.counters, sources.gc_worker
+        return {
+            "gc_passes": gc_worker.completed_passes,
+            "gc_failed_passes": gc_worker.failed_passes,
+            "gc_removed_rows": gc_worker.removed_rows,
+            "watches": watches.requests,
+            "watch_buffer_bytes": watches.tracker_bytes,
+            "watch_changes": watches.changes_sent,
+            "watch_rejections": watches.rejections,
+            "leases": sources.lease_keeper.lease_count,
+            "leases_granted": leases.granted,
+            "leases_renewed": leases.renewed,
+            "leases_expired": leases.expired,
+            "leases_revoked": leases.revoked,
+        }

@@ -4,6 +4,7 @@ This code is separate from the request classes in `txn/requests/` so that mypyc 
 modules that define msgspec structs.
 
 - `read`: point reads and scans.
+- `export`: one page of a backup.
 - `put`: autocommit puts.
 - `sorted_writes`: selects the keys of a large one-phase commit that need a check.
 - `conditional`: conditional puts and adds.

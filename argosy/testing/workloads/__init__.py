@@ -3,6 +3,7 @@
 Workloads are coroutines over txn/client/database.py, so the simulator and the benchmarks can run the same ones. base.py
 has their base class, and `WORKLOADS` maps their names to them:
 
+    backups     backups.py          full and incremental backups under writes and GC; each restores the exact data
     bank        bank.py             transfers between accounts; every snapshot, even a past one, has the same total
     bulk        bulk.py             `watches` with large bulk loads; none lands below a read or under an intent
     counters    counters.py         increments in retried transactions; none is lost or applied twice
@@ -26,6 +27,7 @@ has their base class, and `WORKLOADS` maps their names to them:
 from collections.abc import Callable
 from random import Random
 
+from argosy.testing.workloads.backups import BackupWorkload
 from argosy.testing.workloads.bank import BankWorkload
 from argosy.testing.workloads.base import Workload
 from argosy.testing.workloads.bulk import BulkWorkload
@@ -88,4 +90,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "turns": TurnWorkload,
     "sql-schema": _create_sql_schema_workload,
     "bulk": BulkWorkload,
+    "backups": BackupWorkload,
 }

@@ -10,7 +10,7 @@ from argosy.sql.base.limits import SAVEPOINTS_MAX
 from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
-from argosy.sql.storage.counters import Counters
+from argosy.sql.storage.counters import Counter, Counters
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
@@ -122,8 +122,24 @@ class TransactionState:
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
+        self._reserved_ts = 0
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
+
+    def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
+        """Draw values for this transaction, like `Counters.take`."""
+        values = yield from self.session.counters.take(counter, count, floor)
+        self._reserved_ts = self.session.counters.reserved_ts
+        return values
+
+    def order_after_reservations(self) -> None:
+        """Make the commit follow the reservations of the values that were drawn. Call this just before the commit.
+
+        It could otherwise take effect at `start_ts` (rule C1), and a backup would hold rows that are ahead of their
+        sequence.
+        """
+        if self._reserved_ts > self.transaction.start_ts > 0 and self.transaction.has_writes:
+            self.transaction.require_fresh_commit()
 
     def environment(self) -> Environment:
         """Return the clock and the randomness for a statement that starts now."""

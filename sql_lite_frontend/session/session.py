@@ -199,6 +199,7 @@ class Session:
             result = yield from body(state)
             if state.deferred_checks:
                 yield from self._run_deferred_checks(state)
+            state.order_after_reservations()
             return result, state.pending
 
         result, pending = yield from self._engine.database.run(attempt)
@@ -257,6 +258,7 @@ class Session:
         try:
             if state.deferred_checks:
                 yield from self._run_deferred_checks(state)
+            state.order_after_reservations()
             yield from state.transaction.commit()
         finally:
             state.transaction.rollback()

@@ -121,6 +121,7 @@ class Counters:
         self._database = database
         self._blocks: dict[bytes, _Block] = {}
         self._reservations: dict[bytes, int] = {}
+        self.reserved_ts = 0  # No reservation of this engine has committed above this timestamp.
 
     @property
     def has_unused(self) -> bool:
@@ -203,6 +204,7 @@ class Counters:
             return _Block(counter, position, values)
 
         block = yield from self._run(advance)
+        self.reserved_ts = self._database.router.latest_ts
         self._reservations[key] = self._reservations.get(key, 0) + 1
         values, block.values = block.values[:count], block.values[count:]
         # Of two concurrent reservations, keep the later one, so that each session sees its values in order.

@@ -16,4 +16,8 @@ def test_format_1_restores(tmp_path):
     with closing(dbapi.connect(str(tmp_path))) as connection:
         connection.execute("INSERT INTO fruit (name) VALUES ('plum')")
         assert connection.execute("SELECT id FROM fruit WHERE name = 'pear'").fetchall() == [(2,)]
-        assert connection.execute("SELECT name FROM names ORDER BY name").fetchall() == [("apple",), ("pear",), ("plum",)]
+        assert connection.execute("SELECT name FROM names ORDER BY name").fetchall() == [
+            ("apple",),
+            ("pear",),
+            ("plum",),
+        ]

@@ -17,7 +17,10 @@ QUERIES = ("SELECT * FROM items ORDER BY id", "SELECT id FROM items WHERE name =
 def transfer_until(stop, address, commits):
     def transfer(transaction):
         source, target = rng.sample(ACCOUNTS, 2)
-        transaction[source], transaction[target] = b"%d" % (int(transaction[source]) - 1), b"%d" % (int(transaction[target]) + 1)
+        transaction[source], transaction[target] = (
+            b"%d" % (int(transaction[source]) - 1),
+            b"%d" % (int(transaction[target]) + 1),
+        )
 
     rng = Random(1)
     with argosy.connect(address) as db:

@@ -97,6 +97,7 @@ class AdminOperations:
             ts = yield from router.get_timestamps(1)
             if ts is not None:
                 yield Sleep(rng.choice((0.0, rng.uniform(*GC_AGE_SECONDS))))
+                ts = min(ts, (yield from self._workload.gc_limit(router)))
                 done = yield from GcWorker(router, IntentResolver(router)).collect(ts)
                 self._count_result("Collection", done)
 

@@ -14,6 +14,7 @@ from argosy.backup.merge import merge_streams, visible_versions
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.routing.router import Router
 from argosy.ranges.state.mvcc import VERSION_VALUE
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.mvcc_model import MvccModel
@@ -26,7 +27,7 @@ from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.config import Retention
-from argosy.txn.protocol.errors import HistoryCollected
+from argosy.txn.protocol.errors import OPERATION_ERRORS, HistoryCollected
 
 KEYS = 16
 RETENTION = Retention(1.0, 0.25)
@@ -58,6 +59,13 @@ class BackupWorkload(Workload):
     def attach_model(self, model: MvccModel) -> None:
         """Keep the model, because only it knows the writes whose outcome no client has learned."""
         self._model = model
+
+    def gc_limit(self, router: Router) -> Coro[int]:
+        """Respect the holds, as every collector must (rule F6)."""
+        try:
+            return (yield from HoldMonitor(KvDatabase(router, SYSTEM_SPACE), self.clock).limit())
+        except OPERATION_ERRORS:
+            return 0
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
         """Start a collector with a short retention period."""

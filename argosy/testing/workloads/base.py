@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.routing.router import Router
 from argosy.testing.checkers.history import Outcome
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
@@ -39,6 +41,11 @@ class Workload:
 
     def attach_model(self, model: "MvccModel") -> None:
         """Take the simulator's record of all applied versions. Most workloads check only what their clients saw."""
+
+    def gc_limit(self, router: Router) -> Coro[int]:
+        """Return the highest timestamp up to which a fault may collect garbage. By default there is no limit."""
+        yield from ()
+        return TIMESTAMP_MAX
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
         """Write the initial data. By default there is none."""

@@ -92,7 +92,11 @@ def _ratio_row(operation: str, unit: str, pairs: list[tuple[float, float]]) -> R
     """Return the medians of (ours, baseline) pairs and of their ratios."""
     ours, baseline = zip(*pairs, strict=True)
     ratios = [round(first / second, 2) for first, second in pairs]
-    figures = {unit: round(median(ours), 1), f"baseline_{unit}": round(median(baseline), 1), "of_baseline": median(ratios)}
+    figures = {
+        unit: round(median(ours), 1),
+        f"baseline_{unit}": round(median(baseline), 1),
+        "of_baseline": median(ratios),
+    }
     return {"peer": "argosy", "operation": operation, **figures, "runs": {"of_baseline": ratios}}
 
 

@@ -111,7 +111,7 @@ class SessionCalls:
         while len(drawn.values) == drawn.used or (
             len(drawn.values) < goal and (may_wrap or counter.has_after(drawn.values[-1]))
         ):
-            values = yield from self._state.session.counters.take(counter, goal - len(drawn.values))
+            values = yield from self._state.take_values(counter, goal - len(drawn.values))
             drawn.values += values
             continues = drawn.last_range and drawn.last_range[-1] + values.step == values.start
             drawn.last_range = range(drawn.last_range.start, values.stop, values.step) if continues else values

@@ -79,7 +79,7 @@ class KeyGenerator:
         sequence = yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction)
         values: list[int] = []
         while len(values) < count:
-            values += yield from session.counters.take(sequence_counter(sequence), count - len(values))
+            values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))
         session.current_values[sequence.counter_id] = session.last_value = values[-1]
         return values
 
@@ -113,7 +113,7 @@ class KeyGenerator:
     def _take(self, counter: Counter, count: int, floor: int) -> Coro[range]:
         state = self._state
         if self._generated.sequence or self._table.storage_id not in state.pending.new_storage:
-            return (yield from state.session.counters.take(counter, count, floor))
+            return (yield from state.take_values(counter, count, floor))
         # No one else can see the table yet, and a rollback frees its storage id, so count inside the transaction.
         values = counter.values_after(counter.decode((yield from state.transaction.get(counter.key))), count, floor)
         state.transaction.put(counter.key, Position(0, values[-1], True).encode())

@@ -3,12 +3,14 @@
 import os
 import shutil
 import stat
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from click.testing import CliRunner
 
 import argosy
+from argosy import dbapi
 from argosy.backup import merge, restore
 from argosy.backup.export import call_pd
 from argosy.cli import main
@@ -20,6 +22,7 @@ from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.evaluation import export
 from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.worker import GcWorker
+from tests.argosy.runtime.test_remote import address_of
 
 
 class Interrupt(BaseException):
@@ -204,3 +207,21 @@ def test_the_commands(tmp_path, monkeypatch):
     assert "cannot read" in run("backup", "verify", "missing", status=1)
     assert "compacted new" in run("compact", "--data", "new")
     assert run("get", "a", "--data", "new").strip() == "1"
+
+
+def test_a_restored_sequence_is_never_behind_its_rows(backups, tmp_path):
+    with (
+        argosy.open(tmp_path / "old", listen="127.0.0.1:0") as db,
+        closing(dbapi.connect(address_of(db))) as connection,
+    ):
+        connection.execute("CREATE TABLE t (id SERIAL PRIMARY KEY)")
+        connection.commit()
+        db.backup(backups)
+        connection.execute("BEGIN")
+        during = db.put("a", "")  # This lies between the start of the transaction and its reservation.
+        connection.execute("INSERT INTO t DEFAULT VALUES")
+        connection.commit()
+        db.backup(backups)
+    argosy.restore(backups, tmp_path / "new", at=during)
+    with closing(dbapi.connect(str(tmp_path / "new"))) as connection:
+        assert connection.execute("SELECT * FROM t").fetchall() == []

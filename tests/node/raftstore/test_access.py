@@ -61,6 +61,7 @@ CLIENT_REQUESTS = {
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("PollWatches", "FindLeader"),
     *("GetAccessRules", "SetAccessRules"),
+    *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
     *(

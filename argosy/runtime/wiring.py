@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import argosy.ranges.state.unsafe_recovery  # noqa: F401  (registers the command that recovery appends to a log)
+import argosy.ranges.state.unsafe_recovery
+import argosy.txn.requests.export  # noqa: F401  (registers the query that a backup sends)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority
@@ -121,7 +122,7 @@ def build_store(
     services |= TurnEndpoint(lambda: store).services() | MonitoringEndpoint(lambda: store, sources).services()
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
     hooks = _store_hooks(lambda: store, router, make_machine, services)
-    store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
+    store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     replicas = LocalReplicas(store, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
     _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds))
     return store

@@ -48,6 +48,8 @@ CLIENT_REQUESTS = {
         "AwaitTurn",
         "EndTurn",
         "GetContendedKeys",
+        "GetNodeMetrics",
+        "CheckNodeHealth",
         "QueryIntent",
         "GetDrainProgress",
         "ListNodes",

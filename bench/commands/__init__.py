@@ -17,6 +17,7 @@ FAMILIES = (
     "resilience",
     "contention",
     "bulk",
+    "backup",
     "metrics",
     "embedded",
     "sql",

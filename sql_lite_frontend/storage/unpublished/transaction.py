@@ -272,6 +272,10 @@ class LoadingTransaction:
             self._highest[prefix] = max(keys[-1], self._highest.get(prefix, b""))
             del keys[bisect_left(keys, prefix) :]
 
+    def require_fresh_commit(self) -> None:
+        """Make the commit take effect after it has begun (rule C7)."""
+        self._inner.require_fresh_commit()
+
     def prepare_commit(self) -> Coro[None]:
         """Make the wrapped transaction ready to publish the storage with its commit."""
         if self._leased or self._buffer.size > self.limits.inline_bytes or not self._write_inline():

@@ -105,6 +105,7 @@ class _Run:
             raise Declined("the arguments are too large for this program")
         self.setup_work = 0
         self.is_full = False
+        self.reads_values = compiled.reads_rows
 
     def _filter(self, values: list[bytes]) -> Rows:
         """Return the needed columns of the rows that satisfy the condition."""

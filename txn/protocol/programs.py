@@ -16,12 +16,14 @@ class ProgramRun(Protocol):
 
     A slice may have up to `rows_max` values and about `bytes_max` bytes, which bounds the time that `add` takes.
     `setup_work` is the cost of loading the program, in scanned keys. `is_full` means that the result is due.
+    If `reads_values` is false, only the number of values matters, and `add` may be given other bytes in their place.
     """
 
     rows_max: int
     bytes_max: int
     setup_work: int
     is_full: bool
+    reads_values: bool
 
     def add(self, values: list[bytes]) -> None:
         """Process a slice. Raises Declined, after which the run is unusable."""

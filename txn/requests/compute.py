@@ -133,9 +133,11 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
         run, last = progress.run, min(self.end, machine.end)
         rows_max = min(run.rows_max, SCAN_ROWS_MAX)
         limit, bytes_max = min(self.limit or rows_max, rows_max), min(run.bytes_max, SCAN_BYTES_MAX)
-        scan = scan_values(machine, progress.position, last, progress.read_ts, limit, bytes_max)
+        scan = scan_values(machine, progress.position, last, progress.read_ts, limit, bytes_max, run.reads_values)
         # A costly program has smaller slices, each of which uses up a step's budget like a full page.
-        share = max(len(scan.values) / rows_max, sum(map(len, scan.values)) / bytes_max)
+        share = len(scan.values) / rows_max
+        if share < 1:
+            share = max(share, sum(map(len, scan.values)) / bytes_max)
         work = max(scan.keys_scanned, int(min(share, 1.0) * SCAN_ROWS_MAX))
         request.keys_scanned = work + (0 if progress.slices else run.setup_work)
         return scan, scan.resume_key or last

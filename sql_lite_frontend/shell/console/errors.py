@@ -6,7 +6,7 @@ A SQL error is printed as its SQLSTATE and message, the source line with a caret
 from rich.cells import cell_len
 
 from argosy.node.base.terminal import escape_control_chars
-from argosy.sql.base.errors import LINE_BREAK, SQLSTATE_NAMES, SqlError
+from argosy.sql.base.errors import LINE_BREAK, SqlError
 from argosy.sql.shell.console.splitter import is_command
 
 CONTEXT_CHARS_MAX = 100  # The maximum number of characters shown of the source line.
@@ -35,7 +35,7 @@ def format_error(error: Exception, source: str = "", first_line: int = 1) -> str
     line = first_line + (position[0] - 1 if position else 0)
     location = f"{source}:{line}: " if source else ""
     output = (
-        escape_control_chars(f"{location}ERROR {error.state} {SQLSTATE_NAMES[error.state]}: {error.message}") + "\n"
+        escape_control_chars(f"{location}ERROR {error.state} {error.title}: {error.message}") + "\n"
     )
     hint = error.hint
     if position is not None:

@@ -9,35 +9,41 @@ so the same code runs under the sync API, under trio, in a remote client and in 
 
 The life of a statement
 -----------------------
-1. Parse. The text is checked against the limits on size and nesting, parsed by sqlglot and converted to an AST, which
-   is cached by text. Unsupported syntax is rejected with its name and position, never ignored.
+1. Parse. The text is checked against the limits on size and nesting, and converted to an AST, which is cached by
+   text. sqlglot parses queries and writes, and small parsers over its tokens read most other statements. Unsupported
+   syntax is rejected with its name and position, never ignored.
 2. Read the schema. The statement reads the catalog version in its own transaction and uses the table descriptors that
    are cached under that version.
-3. Bind and plan. Names become fields, every expression gets a type, and the clauses become a plan tree. There are few
-   implicit casts: numbers and dates widen, and a text literal or parameter converts to DATE or TIMESTAMP.
-4. Optimize. Rewrite rules run in a fixed order. A plan depends on the statement, the keys and indexes, and for joins on
-   estimated table sizes. It is made again when one of those sizes has doubled or halved.
+3. Bind and plan. Views are expanded, names become fields, every expression gets a type, and the clauses become a plan
+   tree. There are few implicit casts: numbers and dates widen, and a quoted literal takes the type of its context.
+4. Optimize. Rewrite rules run in a fixed order. Joins are ordered by connectivity and by table sizes, which are sampled
+   outside the read set. A plan is made again when one of those sizes has doubled or halved.
 5. Compile. Expressions and row decoders become Python functions. They are built as Python syntax trees with generated
    names, so no user text is ever compiled. The result is cached by text and parameter types under the catalog version.
+   It holds no time and no randomness: `now()` and `random()` read an `Environment` that each execution passes.
 6. Execute. Operators pull batches of rows from their inputs, and the result streams from the statement's snapshot. An
-   operator that holds more than `OPERATOR_MEMORY_MAX` continues in temporary files, which the host supplies.
+   operator that holds more than `OPERATOR_MEMORY_MAX` continues in temporary files, which the host supplies. A scan
+   sends its filter, its columns and partial aggregates to the ranges where it can (docs/internals/pushdown.md).
 
 A write buffers its changes and passes them to the transaction only when all of them are known and checked. A failed
-statement therefore changes nothing, and no statement sees its own writes.
+statement therefore changes nothing, and no statement sees its own writes. Foreign keys are checked, and their actions
+run, at the end of the statement; a deferred check waits for the commit. Sequences and generated keys come from blocks
+of values that each engine reserves in separate transactions, so that inserts do not conflict over a counter.
 
 Sub-packages
 ------------
-    base         errors, limits, types and values
+    base         errors, limits, settings, types and values
     parser       SQL text to AST
     expression   typed expression trees and their compilation to Python functions
-    functions    scalar, date and aggregate functions, and exact decimal arithmetic
+    functions    scalar, date, JSON and aggregate functions, and exact decimal arithmetic
     planner      name resolution, type checking and the initial plan
-    optimizer    plan rewrite rules
-    executor     operators that read and write rows
-    storage      the catalog and the encodings of keys, rows and index entries
-    statements   CREATE, ALTER, DROP, EXPLAIN and SHOW
-    session      sessions, transaction control and results
-    shell        the interactive shell, `argosy sql`
+    optimizer    plan rewrite rules and the join order
+    executor     operators that read and write rows: joins, windows, recursion, spilling and foreign keys
+    pushdown     the programs that nodes run for a scan; it needs neither the parser nor the planner
+    storage      the catalog, counters, unpublished storage, and the encodings of keys, rows and index entries
+    statements   CREATE, ALTER, DROP and TRUNCATE for tables, indexes, views and sequences; SET, EXPLAIN and SHOW
+    session      sessions, transaction control, savepoints and results
+    shell        the interactive shell, `argosy sql`, with import, export, COPY and dumps
 
 How tables and indexes are stored
 ---------------------------------
@@ -50,6 +56,10 @@ is a span within it. Index 1 is the primary key, whose entries are the rows.
 
 A unique index omits the rest of the primary key from the key unless an indexed column is NULL. Keys sort in the order
 of their values, so a condition on leading columns is a span. The catalog is stored under table id 0.
+
+A table without a primary key has a hidden row id. An index entry that is too long for a key is stored under its head
+and a digest. Each row names the version of its layout, so adding or dropping a column rewrites no rows. A column has a
+storage type and a declared type, such as CHAR(2), which is enforced when a value is stored.
 
 How schema changes work
 -----------------------

@@ -3,6 +3,7 @@
 builder.py       prepares a statement and compiles its plan into an `Executable`
 operators.py     the `Operator` protocol; filter, projection, UNION ALL and limit
 scan.py          table scans, index scans, point reads and VALUES
+pushed/          scans and aggregations that run at the ranges
 index_pages.py   the order of long index entries
 join.py          hash, lookup and adaptive joins
 aggregation.py   GROUP BY

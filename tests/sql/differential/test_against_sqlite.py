@@ -27,7 +27,7 @@ from tests.sql.differential.expression_generator import (
 )
 from tests.sql.differential.query_generator import quote_name
 from tests.sql.differential.write_generator import Table, WriteGenerator
-from tests.sql.support.sync_session import SyncSession
+from tests.sql.support.sync_session import SyncSession, open_session
 
 EXAMPLES = 50
 Parameters = dict[str, Any] | tuple[Any, ...]
@@ -178,7 +178,7 @@ def assert_same_result(actual: Any, expected: Any, ordered: bool) -> None:
     assert actual == expected, f"Argosy: {actual}, SQLite: {expected}"
 
 
-def run_random_workload(run: SyncSession, rng: Random) -> None:
+def run_random_workload(run: SyncSession, rng: Random, ranges: int = 1) -> None:
     """Create random tables and run random statements on them in both databases."""
     pair, generator = DatabasePair(run), WriteGenerator(rng)
     kinds = rng.sample(KINDS, 3)
@@ -191,6 +191,8 @@ def run_random_workload(run: SyncSession, rng: Random) -> None:
         for table in tables:
             for _ in generator.repeat(0, 10):
                 pair.dml_statement(table, *generator.insert_row(table))
+            if ranges > 1:
+                run.split_table(table.name, ranges)
         for number in generator.repeat(0, 2):
             pair.execute(generator.index(rng.choice(tables), f"j{number}"))
         for _ in generator.repeat(1, 16):
@@ -230,6 +232,14 @@ def test_random_statements_match_sqlite(run, batch_size, example_settings):
         run_random_workload(run, rng)
 
     check()
+
+
+@pytest.mark.parametrize("batch_size", [2], indirect=True)
+def test_random_statements_match_sqlite_over_several_ranges(tmp_path, batch_size):
+    with open_session(tmp_path / "node") as run:
+        for seed in range(12):
+            run_random_workload(run, Random(seed), ranges=3)
+        assert len(run("SHOW RANGES")) > 10
 
 
 @pytest.mark.parametrize("kind", SUFFIX_TEMPLATES)

@@ -9,6 +9,9 @@ from typing import Any
 import pytest
 
 import argosy
+from argosy.node.protocol.messages import Done
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.storage.key_encoding import prefix_end
@@ -56,6 +59,18 @@ class SyncSession:
     def call_pd(self, message: Any) -> Any:
         """Send a request to the placement driver and return its reply."""
         return self._run(self.engine.database.router.call_pd(message, 10.0))
+
+    def split_table(self, table: str, parts: int) -> int:
+        """Split a table's rows into up to `parts` ranges, and return the number of splits that were made."""
+
+        def row_keys(transaction: Any) -> Any:
+            schema = yield from self.engine.schemas.current(transaction)
+            prefix = (yield from schema.table(transaction, table)).prefix
+            return [key for key, _ in (yield from transaction.scan(prefix, prefix_end(prefix)))]
+
+        keys = self._run(self.engine.database.run(row_keys))
+        bounds = sorted({keys[len(keys) * part // parts] for part in range(1, parts)}) if keys else []
+        return sum(self.call_pd(AdminSplit(SQL_SPACE + key)) == Done() for key in bounds)
 
     def verify_indexes(self, table: str) -> dict[str, int]:
         """Return the entry count of each index. Raises AssertionError for a missing, wrong or extra entry."""

@@ -163,8 +163,10 @@ class _Aggregation(_Run):
                 state.update(rows if inputs is None else inputs(rows, self._arguments))
         if len(groups) > GROUPS_MAX:
             raise Declined("there are too many groups")
-        # Stop while a slice with twice as many new groups as this one would still fit.
-        self.is_full = len(groups) + 2 * (len(groups) - known) > GROUPS_MAX or self._held_bytes() > HELD_BYTES_MAX
+        # Stop while a slice with twice as many new groups as this one would still fit. The first slice says nothing
+        # about that, because all of its groups are new.
+        new_groups = len(groups) - known if known else 0
+        self.is_full = len(groups) + 2 * new_groups > GROUPS_MAX or self._held_bytes() > HELD_BYTES_MAX
 
     def _partition(self, rows: Rows) -> dict[tuple[Any, ...], Rows]:
         if not self._compiled.checked.outputs:

@@ -14,7 +14,7 @@ NODES_MAX: Final = 512  # divided by half the number of row layouts, if the tabl
 DEPTH_MAX: Final = 32
 LIST_VALUES_MAX: Final = 1_000  # of one IN list
 PATTERN_CHARS_MAX: Final = 64  # of a LIKE pattern
-GROUPS_MAX: Final = 1_024  # per reply
+GROUPS_MAX: Final = 2_048  # per reply
 
 # The names of the leaves. The operand of a column is its position, and that of an argument is the number of its slot.
 COLUMN: Final = "column"

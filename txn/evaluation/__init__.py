@@ -5,6 +5,7 @@ modules that define msgspec structs.
 
 - `read`: point reads and scans.
 - `export`: one page of a backup.
+- `values`: scans that return only values, in bulk.
 - `put`: autocommit puts.
 - `sorted_writes`: selects the keys of a large one-phase commit that need a check.
 - `conditional`: conditional puts and adds.

@@ -124,7 +124,7 @@ def _received_bytes(address: str, rows: int) -> int:
     with remote.open_connection(address, None) as (connection, driver):
         session, expected, before = SqlEngine(connection.core.router).session(), _filtered_sum(rows), 0
         for _ in range(2):
-            before = connection.core.reply_bytes
+            before = connection.client.reply_bytes
             result = driver.run(session.execute(FILTERED_SUM))
             _verify(FILTERED_SUM, driver.run(result.next()), expected)
-        return int(connection.core.reply_bytes - before)
+        return connection.client.reply_bytes - before

@@ -66,7 +66,7 @@ def test_wait_die_abort_names_the_key():
             for _ in range(6):
                 nursery.start_soon(write, cluster.database)
 
-    argosy.testing.run(main, seed=1)
+    argosy.testing.run(main, seed=2)  # This network has no delay spikes. An abort after a timeout names no key.
     assert errors
     for error in errors:
         assert error.key in keys and repr(error.key) in str(error) and str(error).isprintable()

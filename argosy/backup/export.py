@@ -43,7 +43,7 @@ RANGES_PER_PAGE: Final = 256
 PACE_SAMPLE_SECONDS: Final = 0.03
 IDLE_RATE_MAX: Final = 50.0
 BUSY_RATE: Final = 500.0
-BUSY_PAUSE_FACTOR: Final = 4.0  # At BUSY_RATE and above, a backup works for a fifth of the time.
+BUSY_PAUSE_FACTOR: Final = 5.0  # At BUSY_RATE and above, a backup works for a sixth of the time.
 PAUSE_SECONDS_MAX: Final = 2.0
 
 

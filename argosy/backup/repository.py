@@ -24,6 +24,7 @@ from argosy.txn.evaluation.export import Version
 MANIFEST_FILE: Final = "manifest"
 LOCK_FILE: Final = "backup.lock"
 STAGING_DIRECTORY: Final = "unfinished"
+WRITEBACK_BYTES: Final = 16 << 20
 _BACKUP_NAME: Final = re.compile(r"[0-9]{6}|[1-9][0-9]{6,11}")
 
 StrPath = str | PathLike[str]
@@ -160,6 +161,7 @@ class Staging:
         with file_errors("write", self._path):
             for index, versions in pages:
                 self.writers[index].write(versions)
+                _start_writeback(self.writers[index].stream)
 
     def commit(self, manifest: Manifest) -> None:
         """Make the data files durable, then the manifest, and then the backup's final name."""
@@ -177,6 +179,14 @@ class Staging:
     def close(self) -> None:
         """Remove the backup unless it was committed, and release the lock."""
         self._resources.close()
+
+
+def _start_writeback(stream: IO[bytes]) -> None:
+    """Have the end of a file written in the background, which shortens the final sync and spares the page cache."""
+    if hasattr(os, "posix_fadvise"):
+        with suppress(OSError):
+            start = max(0, stream.tell() - WRITEBACK_BYTES)
+            os.posix_fadvise(stream.fileno(), start, WRITEBACK_BYTES, os.POSIX_FADV_DONTNEED)
 
 
 def _discard(stream: IO[bytes]) -> None:

@@ -1,11 +1,14 @@
 """Evaluation of one page of a backup against a range's MVCC data (rules R3 and R4)."""
 
+from typing import Final
+
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
-from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, decode_key, encode_key, version_commit_ts, version_suffix
+from argosy.ranges.base.keys import ESCAPED_ZERO, INTENT_KIND, decode_key, encode_key, version_commit_ts, version_suffix
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent, intent_commit_ts
 
 Version = tuple[bytes, int, bytes | None]  # The range key, the commit timestamp, and the value or None for a deletion.
+_OLDEST_SUFFIX: Final = int.from_bytes(version_suffix(0), "big")
 
 
 class ExportPage:
@@ -24,31 +27,32 @@ class ExportPage:
 
     def read(self, first: bytes, last: bytes, first_ts: int) -> None:
         """Fill the page from [first, last). A nonzero `first_ts` is the newest timestamp to return for `first`."""
-        versions, is_full_backup = self.versions, not self._after
-        settled_suffix = version_suffix(self._after or self._read_ts)
+        versions, is_full_backup, size, keys_scanned = self.versions, not self._after, 0, 0
+        settled_suffix, from_bytes = version_suffix(self._after or self._read_ts), int.from_bytes
         self.covered_end = self.resume_key = last
         for prefix, suffix, row in self._mvcc.scan_keys(encode_key(first), encode_key(last)):
-            if (
-                len(versions) >= SCAN_ROWS_MAX
-                or self.size >= SCAN_BYTES_MAX
-                or self.keys_scanned >= SCAN_KEYS_VISITED_MAX
-            ):
+            if len(versions) >= SCAN_ROWS_MAX or size >= SCAN_BYTES_MAX or keys_scanned >= SCAN_KEYS_VISITED_MAX:
                 self.covered_end = self.resume_key = decode_key(prefix)
-                return
-            self.keys_scanned += 1
-            if suffix[0] == VERSION_KIND and suffix >= settled_suffix:  # Most keys need no second lookup.
-                if is_full_backup and not row[0]:
-                    versions.append((decode_key(prefix), version_commit_ts(suffix), row[VERSION_VALUE]))
-                    self.size += len(prefix) + len(row)
+                break
+            keys_scanned += 1
+            # Versions sort after all other rows, so this holds if the key's first row is a version that is old enough.
+            if suffix >= settled_suffix:
+                if is_full_backup and not row[0]:  # The decoding is inlined because every row passes here.
+                    commit_ts = _OLDEST_SUFFIX - from_bytes(suffix, "big")
+                    versions.append((prefix[:-2].replace(ESCAPED_ZERO, b"\x00"), commit_ts, row[VERSION_VALUE]))
+                    size += len(prefix) + len(row)
                 continue
             key = decode_key(prefix)
             if suffix[0] == INTENT_KIND and intent_commit_ts(row) <= self._read_ts:
                 self.intent = decode_intent(key, row)
             else:
+                self.size = size
                 self._read_history(key, prefix, first_ts if first_ts and key == first else self._read_ts)
+                size = self.size
             if self.intent is not None or self.resume_ts:
                 self.covered_end, self.resume_key = key + b"\x00", key
-                return
+                break
+        self.size, self.keys_scanned = size, keys_scanned
 
     def _read_history(self, key: bytes, prefix: bytes, newest_ts: int) -> None:
         """Add the key's visible value, or for an incremental backup as many of its new versions as fit."""

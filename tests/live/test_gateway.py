@@ -1,0 +1,213 @@
+"""The gateway on real processes: metrics, health checks, the console in a browser, TLS and supervision."""
+
+import base64
+import json
+import os
+import re
+import signal
+import ssl
+from contextlib import closing
+from http.client import HTTPConnection, HTTPSConnection
+
+import pytest
+from click.testing import CliRunner
+from prometheus_client.parser import text_string_to_metric_families
+
+import argosy
+from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
+from argosy.bench.harness.processes import free_ports
+from argosy.bench.scenarios.metrics import MonitoredCluster
+from argosy.cli import main
+from argosy.gateway.http.metrics import ALERT_RULES
+from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
+from tests.argosy.gateway.browser import open_browser
+from tests.argosy.gateway.test_alerts import GUIDE, promtool
+from tests.live.test_dev import is_alive
+
+HOSTILE = "<img src=x onerror=alert(1)></td><script>alert(2)</script>"
+# Replaces the cluster's ranges with 10,000 others.
+MANY_RANGES = """
+const original = fetch;
+window.fetch = async (url, options) => {
+  if (!url.pathname.endsWith("ranges")) return original(url, options);
+  const ranges = Array.from({length: 10000}, (_, i) => [i + 1, `k${10000 + i}`, 1 + i % 3, [1, 2, 3], [], i, i]);
+  return Response.json({time: Date.now() / 1000, ranges});
+};
+"""
+
+
+class Cluster(MonitoredCluster):
+    def _spawn(self, slot, extra_args):
+        return super()._spawn(slot, [*extra_args, f"--label=note={HOSTILE}"])
+
+    def get(self, slot, path):
+        return fetch(HTTPConnection("127.0.0.1", self.http_ports[slot], timeout=START_SECONDS_MAX), path)
+
+    def metrics(self, slot):
+        families = text_string_to_metric_families(self.get(slot, "/metrics")[1])
+        return {(each.name, *each.labels.values()): each.value for family in families for each in family.samples}
+
+    def total(self, name, *labels):
+        return sum(self.metrics(slot).get((f"argosy_{name}", *labels), 0) for slot in self.http_ports)
+
+    def expect(self, slot, path, text):
+        wait_for(f"{text!r} at {path}", lambda: text in self.get(slot, path)[1])
+        return self.get(slot, path)[0]
+
+    def gateway_pids(self, slot):
+        return [int(each) for each in re.findall(r"gateway_pid=(\d+)", (self.directory / f"n{slot}.log").read_text())]
+
+
+def fetch(connection, path, **headers):
+    with closing(connection):
+        connection.request("GET", path, headers=headers)
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+
+
+def cli(*arguments, stdin=None):
+    result = CliRunner().invoke(main, list(map(str, arguments)), input=stdin)
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+def contend(db):
+    """Make a transaction conflict, which aborts its commit and makes its retry queue for the key."""
+    attempts = []
+
+    def update(tx):
+        attempts.append(tx.get(HOSTILE))
+        if len(attempts) == 1:
+            db.put(HOSTILE, "other")
+        tx.put(HOSTILE, "mine")
+
+    db.run(update)
+
+
+def check_metrics(cluster):
+    with argosy.connect(cluster.address()) as db:
+        for number in range(20):
+            db.put(f"key{number}", "value")
+        assert cluster.total("requests_total", "put", "ok") >= 20
+        contend(db)
+        lease = db.lease(600)
+        assert cluster.total("leases") == 1
+        lease.revoke()
+    assert cluster.total("aborts_total", "read_conflict") >= 1
+    assert cluster.total("request_duration_seconds_count", "put") > 0
+    assert cluster.total("fsync_duration_seconds_count") >= 20 and cluster.total("elections_total") >= 2
+    wait_for("one report of the cluster", lambda: cluster.total("cluster_nodes") == 3)
+    names = {key[0] for slot in cluster.http_ports for key in cluster.metrics(slot) if key[0].startswith("argosy_")}
+    assert set(re.findall(r"argosy_\w+", ALERT_RULES.read_text())) - names == {
+        "argosy_certificate_expiry_timestamp_seconds"
+    }
+    assert not [name for name in names if f"`{re.sub('^argosy_|_(bucket|sum|count)$', '', name)}" not in GUIDE]
+
+
+def check_console(cluster, browser):
+    url = f"http://127.0.0.1:{cluster.http_ports[1]}/"
+    browser.call("Page.navigate", url=url)
+    browser.expect("tolerance", "Tolerates 1 more node failure")
+    browser.expect("extent", "1 range")
+    browser.expect("contended", HOSTILE)
+    cluster.split_at([HOSTILE.encode()])
+    browser.expect("extent", "2 ranges")
+    browser.expect("events", f"split from range 1 at {HOSTILE}")
+    browser.call("Runtime.evaluate", expression="document.getElementById('find').focus()")
+    browser.call("Input.insertText", text="zebra")
+    browser.expect("detail", f"{HOSTILE} to the end")
+    assert HOSTILE in browser.text("nodes")
+    assert browser.evaluate("document.querySelectorAll('main img, main script').length") == 0
+
+    browser.evaluate(MANY_RANGES)
+    browser.expect("extent", "10,000 ranges")
+    browser.evaluate("document.querySelector('#hottest td').click()")
+    browser.expect("detail", "Range 10000")
+    browser.expect("extent", "60 of 10,000 ranges")
+    changes = browser.evaluate("""import("./static/ranges.js").then(({parseRanges, findChanges}) => findChanges(
+        parseRanges([[1, "", 1, [1, 2, 3]], [2, "b", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 3]], [4, "d", 1, [1, 2, 3]]]),
+        parseRanges([[1, "", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 4]], [4, "d", 2, [1, 2, 3]], [5, "e", 1, [1, 2, 3]]])))""")
+    assert [tuple(each.values()) for each in changes] == [
+        (1, "merge"), (3, "move", 3, 4), (4, "leader", 1, 2), (5, "split"),
+    ]  # fmt: skip
+    browser.call("Page.navigate", url=url)
+
+
+def check_health(cluster):
+    assert cluster.expect(2, "/health/ready", "true") == 200
+    cluster.request(AdminNodeOperation(json.loads(cluster.get(2, "/health/live")[1])["node"], "drain"))
+    assert cluster.expect(2, "/health/ready", "is drained") == 503
+    assert cluster.get(2, "/health/live")[0] == 200
+
+    cluster.processes[2].send_signal(signal.SIGSTOP)
+    assert cluster.get(3, "/health/live")[0] == 503
+    assert cluster.metrics(3)["argosy_node_up",] == 0
+    cluster.processes[2].send_signal(signal.SIGCONT)
+    cluster.expect(3, "/health/live", "true")
+
+
+def test_cluster_is_monitored_through_failures(tmp_path):
+    """One test, so that the workers of a parallel run start only one cluster."""
+    with Cluster() as cluster:
+        cluster.start(3)
+        check_metrics(cluster)
+        check_health(cluster)
+        os.kill(cluster.gateway_pids(3)[0], signal.SIGKILL)
+        wait_for("a new gateway", lambda: len(cluster.gateway_pids(3)) == 2)
+        cluster.expect(3, "/health/live", "true")
+        promtool("check", "metrics", stdin=cluster.get(1, "/metrics")[1])
+
+        with open_browser(tmp_path) as browser:
+            check_console(cluster, browser)
+            cluster.kill(3)
+            wait_for("the gateway to exit with its node", lambda: not is_alive(cluster.gateway_pids(3)[1]))
+            browser.expect("health", "Degraded")
+            browser.expect("tolerance", "no further node failure")
+            cluster.kill(2)
+            assert cluster.expect(1, "/health/ready", "cannot reach a majority") == 503
+            assert cluster.get(1, "/health/live")[0] == 200
+            browser.expect("health", "No quorum")
+            browser.call("Page.reload")
+            browser.expect("extent", "2 ranges in key order, as of")
+            cluster.kill(1)
+            browser.expect("health", "No connection")
+
+
+def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
+    authority, node, admin = (tmp_path / name for name in ("authority", "node", "admin"))
+    cli("cert", "ca", authority)
+    cli("cert", "node", node, "--authority", authority)
+    cli("cert", "client", admin, "--authority", authority, "--user", "ada")
+    context = ssl.create_default_context(cafile=authority / "ca.crt")
+
+    with Cluster() as cluster:
+
+        def get(path, password=None):
+            connection = HTTPSConnection("127.0.0.1", cluster.http_ports[1], timeout=START_SECONDS_MAX, context=context)
+            login = {"Authorization": f"Basic {base64.b64encode(password).decode()}"} if password else {}
+            return fetch(connection, path, Host="db1.example", **login)
+
+        listen, advertised = (f"127.0.0.1:{port}" for port in free_ports(2))  # Nothing listens at the second.
+        cluster.addresses.append(listen)
+        cluster.processes.append(cluster._spawn(1, [f"--tls-dir={node}", f"--advertise={advertised}"]))
+        wait_for("the gateway", lambda: cluster.gateway_pids(1))
+        with pytest.raises(ssl.SSLCertVerificationError, match="mismatch"):
+            get("/health/live")
+        cli("cert", "node", node, "--authority", authority, "--host", "127.0.0.1", "--host", "db1.example")
+        cli("cert", "node", node, "--authority", authority, "--days", "100")
+        assert json.loads(cli("cert", "show", node, "--json"))[1]["hosts"] == ["127.0.0.1", "db1.example"]
+        wait_for("readiness", lambda: get("/health/ready")[0] == 200)
+        wait_for("the console", lambda: '"healthy":true' in get("/api/overview")[1])
+
+        data = f"--data={cluster.directory / 'n1'}"
+        cli("user", "add", "ada", "--role=admin", "--password-stdin", data, stdin="correct horse")
+        cli("auth", "enable", data)
+        wait_for("the login", lambda: get("/")[0] == 401)
+        assert {get(path)[0] for path in ("/api/overview", "/api/ranges", "/static/main.js")} <= {401, 503}
+        wait_for("the console", lambda: get("/api/ranges", b"ada:correct horse")[0] == 200)
+        assert 'argosy_certificate_expiry_timestamp_seconds{file="node.crt"}' in get("/metrics")[1]
+
+        cluster.processes[0].terminate()
+        assert cluster.processes[0].wait(START_SECONDS_MAX) == 0
+        assert not is_alive(*cluster.gateway_pids(1))
+        assert "[error" not in (cluster.directory / "n1.log").read_text()

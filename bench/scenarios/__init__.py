@@ -6,6 +6,7 @@
 - `coordination`: watches, compare-and-set, locks and leases, optionally compared with etcd.
 - `contention`: many clients that increment one counter.
 - `bulk`: bulk loading, scans and repair, optionally compared with another release.
+- `metrics`: the cost of scraping every node's metrics.
 - `idle`: the CPU and memory cost of idle ranges.
 - `local`: the benchmarks that need no multi-node cluster.
 - `scaling`: throughput and cost by cluster size.

@@ -5,7 +5,8 @@ import re
 import signal
 import subprocess
 import sys
-from contextlib import suppress
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -112,6 +113,10 @@ def test_signal_during_startup_leaves_nothing_behind(start, number, moment):
 def test_command_fails_when_its_last_node_dies(start):
     dev = start("--nodes", "1")
     _, (pid,) = dev.ready()
+    connection = HTTPConnection(dev.expect(r"Console: http://(\S+)/\n")[1], timeout=SECONDS)
+    with closing(connection):
+        connection.request("GET", "/")
+        assert b"<title>Argosy</title>" in connection.getresponse().read()
     os.kill(pid, signal.SIGKILL)
     assert dev.process.wait(SECONDS) == 1
     dev.expect("no node is left")

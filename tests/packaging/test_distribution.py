@@ -52,6 +52,8 @@ def test_wheel_works_beside_user_modules_and_keeps_the_old_commands(installed, t
     top_level = {path.name for path in installed.iterdir() if path.suffix != ".dist-info"}
     assert top_level == {"argosy", "bench", "sql_lite_frontend"}
     assert len(list((installed / "argosy").rglob("*.py"))) == len(list(modules(ROOT, *PACKAGES)))
+    for pattern in ("argosy/gateway/http/alerts.yml", "argosy/gateway/http/console/static/*"):
+        assert {each.name for each in installed.glob(pattern)} == {each.name for each in ROOT.glob(pattern)} != set()
 
     assert run_python(installed, tmp_path, "-m", "bench", "--help").startswith("Usage: argosy bench")
     assert "docs/sql.md" in run_python(installed, tmp_path, "-m", "pydoc", "sql_lite_frontend")

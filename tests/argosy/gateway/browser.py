@@ -37,7 +37,9 @@ class Browser:
 
     def call(self, method, **params):
         call_id = next(self._ids)
-        self._process.stdin.write(json.dumps({"id": call_id, "method": method, "params": params, **self._session}).encode())
+        self._process.stdin.write(
+            json.dumps({"id": call_id, "method": method, "params": params, **self._session}).encode()
+        )
         self._process.stdin.write(b"\0")
         self._process.stdin.flush()
         while (message := self._receive()).get("id") != call_id:

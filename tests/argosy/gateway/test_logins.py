@@ -33,7 +33,7 @@ def db(tmp_path):
 
 @contextmanager
 def gateway_of(db):
-    config = SimpleNamespace(node_address=address_of(db), tls_dir=None)
+    config = SimpleNamespace(node=1, node_address=address_of(db), tls_dir=None)
     with open_gateway(config, SimpleNamespace(info=lambda *_, **__: None)) as gateway:
         yield gateway
 

@@ -40,8 +40,8 @@ def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
 
 
 def _problems(status: ClusterStatusResponse) -> Iterator[str]:
-    if status.suspect_nodes:
-        yield f"Silent nodes: {', '.join(map(str, status.suspect_nodes))}."
+    for node in status.suspect_nodes:
+        yield f"Node {node} is silent."
     for text, count in (
         ("Raft groups without a live majority", status.unavailable),
         ("Under-replicated Raft groups", status.under_replicated),

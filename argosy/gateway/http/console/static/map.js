@@ -1,13 +1,14 @@
 // The state of the map, and how the pointer and the keyboard change it.
 
 import { byId, clockTime, counted, element, fill, keyElement, size, whole } from "./common.js";
-import { CHANGE_MILLISECONDS, drawMap } from "./map_drawing.js";
+import { CHANGE_MILLISECONDS, GROWTH_MILLISECONDS, drawMap } from "./map_drawing.js";
 import { condition, findChanges, findKey } from "./ranges.js";
 
 const ZOOMED_RANGES_MIN = 4;
 const REVEALED_RANGES = 60;
 const CHANGES_MAX = 300;
-const FRAME_MILLISECONDS = 50;
+const FRAME_MILLISECONDS = 40;
+const FADING_FRAME_MILLISECONDS = 500;
 const COMPARABLE_SECONDS = 30; // The differences from an older list are not shown as changes.
 
 export class RangeMap {
@@ -111,7 +112,9 @@ export class RangeMap {
     fill("extent", [this.time ? `${part}${total} in key order${age}` : empty]);
     fill("detail", this.#describe(this.byId.get(this.selected)));
     clearTimeout(this.#timer);
-    if (this.changes.length) this.#timer = setTimeout(() => this.draw(), FRAME_MILLISECONDS);
+    if (!this.changes.length) return;
+    const isGrowing = this.animates && now - this.changes.at(-1).at < GROWTH_MILLISECONDS;
+    this.#timer = setTimeout(() => this.draw(), isGrowing ? FRAME_MILLISECONDS : FADING_FRAME_MILLISECONDS);
   }
 
   #describe(range) {

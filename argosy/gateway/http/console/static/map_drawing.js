@@ -7,6 +7,7 @@ import { startDrawing, whole } from "./common.js";
 import { condition } from "./ranges.js";
 
 export const CHANGE_MILLISECONDS = 8000;
+export const GROWTH_MILLISECONDS = 500;
 const COLUMN_PIXELS_MIN = 5;
 const LOAD_SCALE_MIN = 200; // In requests per second. The busiest range of a nearly idle cluster should not look hot.
 const LOAD_TOP = 20;
@@ -121,30 +122,33 @@ function drawLabels({ context, theme, width, rows, bottom, loadMax }, columns) {
 }
 
 /** Mark each recent split and merge with a line, and each move with an arrow that grows towards its target. */
-function drawChanges({ context, theme, view, rows, x, top, bottom }, now) {
+function drawChanges({ context, theme, view, rows, x, top, bottom, width }, now) {
   context.font = "bold 11px system-ui, sans-serif";
   context.lineJoin = "round";
   const labelled = [];
-  for (const { id, kind, from, to, at } of view.changes) {
+  for (const { id, kind, from, to, at } of view.changes.toReversed()) {
     const range = view.byId.get(id);
     if (!range || range.index < view.first - 1 || range.index > view.first + view.count) continue;
     context.globalAlpha = Math.max(0, Math.min(1, 3 * (1 - (now - at) / CHANGE_MILLISECONDS)));
+    const isArrow = rows.has(to);
     const left = kind === "split" ? x(range.index) - 1 : x(range.index + 0.5);
-    const [start, target] = rows.has(to) ? [rows.get(from) ?? top, rows.get(to)] : [top - MARKS_HEIGHT, bottom];
-    const end = start + (target - start) * (view.animates ? Math.max(0, Math.min(1, (now - at) / 600)) : 1);
-    const tail = end - 7 * Math.sign(target - start);
-    const path = new Path2D(`M${left} ${start}V${end}` + (rows.has(to) ? `M${left - 5} ${tail}L${left} ${end}L${left + 5} ${tail}` : ""));
-    const labelY = rows.has(to) ? (start + target) / 2 : top - MARKS_HEIGHT / 2;
-    const hasRoom = !labelled.some(([otherX, otherY]) => Math.abs(otherX - left) < 46 && Math.abs(otherY - labelY) < 12);
-    if (hasRoom) labelled.push([left, labelY]);
+    const start = isArrow ? (rows.get(from) ?? top) : top - MARKS_HEIGHT;
+    const direction = isArrow ? Math.sign(rows.get(to) - start) : 1;
+    const target = isArrow ? rows.get(to) - 9 * direction : bottom; // An arrow ends before the id of a leader.
+    const end = start + (target - start) * (view.animates ? Math.min(1, (now - at) / GROWTH_MILLISECONDS) : 1);
+    const head = `M${left - 5} ${end - 7 * direction}L${left} ${end}L${left + 5} ${end - 7 * direction}`;
+    const path = new Path2D(`M${left} ${start}V${end}${isArrow ? head : ""}`);
+    const label = [left > width - 50 ? left - 46 : left + 5, isArrow ? target - 20 * direction : start + 8];
+    const hasRoom = !labelled.some(([otherX, otherY]) => Math.abs(otherX - label[0]) < 70 && Math.abs(otherY - label[1]) < 14);
+    if (hasRoom) labelled.push(label);
     context.strokeStyle = theme("card");
     context.lineWidth = 4;
     context.stroke(path);
-    if (hasRoom) context.strokeText(kind, left + 5, labelY);
+    if (hasRoom) context.strokeText(kind, ...label);
     context.strokeStyle = context.fillStyle = theme("change");
     context.lineWidth = 2;
     context.stroke(path);
-    if (hasRoom) context.fillText(kind, left + 5, labelY);
+    if (hasRoom) context.fillText(kind, ...label);
   }
   context.globalAlpha = 1;
 }

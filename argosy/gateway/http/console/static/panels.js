@@ -22,7 +22,7 @@ function showHealth({ status, stale, status_time: time, nodes }) {
   if (stale) {
     const silent = nodes.filter((each) => each.down).map((each) => `Node ${each.node} does not answer.`);
     const age = status ? [`The map and the counts are from ${clockTime(time)} or before.`] : [];
-    showVerdict("danger", "No quorum", "The placement driver does not answer, so no transaction can start.", [...silent, ...age]);
+    showVerdict("danger", "No quorum", "The placement driver does not answer here. No transaction can start without it.", [...silent, ...age]);
   } else if (status.unavailable) {
     showVerdict("danger", "Partly unavailable", "Some keys cannot be read or written.", status.problems);
   } else {

@@ -34,6 +34,11 @@ window.fetch = async (url, options) => {
   return Response.json({time: Date.now() / 1000, ranges});
 };
 """
+FIND_CHANGES = """
+import("./static/ranges.js").then(({parseRanges, findChanges}) => findChanges(
+  parseRanges([[1, "", 1, [1, 2, 3]], [2, "b", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 3]], [4, "d", 1, [1, 2, 3]]]),
+  parseRanges([[1, "", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 4]], [4, "d", 2, [1, 2, 3]], [5, "e", 1, [1, 2, 3]]])))
+"""
 
 
 class Cluster(MonitoredCluster):
@@ -124,9 +129,7 @@ def check_console(cluster, browser):
     browser.evaluate("document.querySelector('#hottest td').click()")
     browser.expect("detail", "Range 10000")
     browser.expect("extent", "60 of 10,000 ranges")
-    changes = browser.evaluate("""import("./static/ranges.js").then(({parseRanges, findChanges}) => findChanges(
-        parseRanges([[1, "", 1, [1, 2, 3]], [2, "b", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 3]], [4, "d", 1, [1, 2, 3]]]),
-        parseRanges([[1, "", 1, [1, 2, 3]], [3, "c", 1, [1, 2, 4]], [4, "d", 2, [1, 2, 3]], [5, "e", 1, [1, 2, 3]]])))""")
+    changes = browser.evaluate(FIND_CHANGES)
     assert [tuple(each.values()) for each in changes] == [
         (1, "merge"), (3, "move", 3, 4), (4, "leader", 1, 2), (5, "split"),
     ]  # fmt: skip
@@ -155,7 +158,7 @@ def test_cluster_is_monitored_through_failures(tmp_path):
         os.kill(cluster.gateway_pids(3)[0], signal.SIGKILL)
         wait_for("a new gateway", lambda: len(cluster.gateway_pids(3)) == 2)
         cluster.expect(3, "/health/live", "true")
-        promtool("check", "metrics", stdin=cluster.get(1, "/metrics")[1])
+        pages = [cluster.get(slot, "/metrics")[1] for slot in cluster.http_ports]
 
         with open_browser(tmp_path) as browser:
             check_console(cluster, browser)
@@ -171,6 +174,8 @@ def test_cluster_is_monitored_through_failures(tmp_path):
             browser.expect("extent", "2 ranges in key order, as of")
             cluster.kill(1)
             browser.expect("health", "No connection")
+    for page in pages:
+        promtool("check", "metrics", stdin=page)
 
 
 def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
@@ -200,7 +205,7 @@ def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
         wait_for("the console", lambda: '"healthy":true' in get("/api/overview")[1])
 
         data = f"--data={cluster.directory / 'n1'}"
-        cli("user", "add", "ada", "--role=admin", "--password-stdin", data, stdin="correct horse")
+        cli("auth", "user", "add", "ada", "--role=admin", "--password-stdin", data, stdin="correct horse")
         cli("auth", "enable", data)
         wait_for("the login", lambda: get("/")[0] == 401)
         assert {get(path)[0] for path in ("/api/overview", "/api/ranges", "/static/main.js")} <= {401, 503}

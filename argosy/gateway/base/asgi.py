@@ -11,6 +11,7 @@ import trio
 from argosy.node.transport.address import is_ip_literal, is_loopback
 
 Application = Callable[[Any, Any, Any], Awaitable[None]]
+HEADER_BYTES_MAX = 16 << 10
 TEXT = "text/plain; charset=utf-8"
 FOREIGN_HOST_TEXT = (
     b"without TLS, this server answers only requests for localhost; to use another host name, start the node with "
@@ -58,6 +59,9 @@ def route(handlers: Mapping[str, Handler], local_names: Collection[str] | None =
     """
 
     async def respond(scope: Any) -> Response:
+        # The server applies this limit only while it waits for more of the headers.
+        if sum(len(name) + len(value) for name, value in scope["headers"]) > HEADER_BYTES_MAX:
+            return Response(b"the request's headers are too large\n", status=431)
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
         if local_names is not None and not _is_local(headers.get("host", "localhost"), local_names):
             return Response(FOREIGN_HOST_TEXT, status=421)

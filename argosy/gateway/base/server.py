@@ -17,12 +17,11 @@ from hypercorn.config import Config
 from hypercorn.trio.tcp_server import TCPServer
 from hypercorn.trio.worker_context import WorkerContext
 
-from argosy.gateway.base.asgi import Application
+from argosy.gateway.base.asgi import HEADER_BYTES_MAX, Application
 from argosy.gateway.base.context import Gateway
 from argosy.node.transport.tls import file_signature
 
 CONNECTIONS_MAX: Final = 256
-HEADER_BYTES_MAX: Final = 16 << 10
 STREAMS_MAX: Final = 16  # concurrent HTTP/2 requests on one connection
 IDLE_SECONDS: Final = 20  # for a TLS handshake, for the headers of the next request, and for a client to read
 

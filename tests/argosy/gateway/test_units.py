@@ -83,6 +83,7 @@ def get(path="/", host="localhost", extra=""):
         (get("/../etc/passwd"), 404),
         (get(extra="Content-Length: 2\r\n").replace(b"GET", b"POST") + b"{}", 405),
         (get(extra="Cookie: " + "x" * 20_000)[:-2], 431),
+        (get(extra="Cookie: " + "x" * 20_000 + "\r\n"), 431),
         (b"\x16\x03\x01 not HTTP\r\n\r\n", 400),
     ],
     ids=lambda each: str(each)[:50],

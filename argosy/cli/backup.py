@@ -35,6 +35,16 @@ DIRECTORY_TYPE = click.Path(file_okay=False)
 class _BackupGroup(click.Group):
     """A group that runs `create` if its first argument names no other command."""
 
+    @property
+    def default_command(self) -> click.Command:
+        """The command that runs if none is named."""
+        return self.commands["create"]
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the options of the default command, and then the commands."""
+        self.default_command.format_options(ctx, formatter)
+        self.format_commands(ctx, formatter)
+
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Insert the default command."""
         if args and args[0] not in (*self.commands, *ctx.help_option_names):

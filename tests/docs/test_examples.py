@@ -98,9 +98,10 @@ def test_the_commands_and_options_exist():
     main = entry_points(group="console_scripts")["argosy"].load()
     for page, words in command_lines("argosy"):
         command = main
-        while words and hasattr(command, "commands") and words[0].isalpha():
+        while words and hasattr(command, "commands") and words[0].isalpha() and words[0] != "DEST":
             assert words[0] in command.commands, f"{page}: unknown command {words[0]}"
             command = command.commands[words.pop(0)]
+        command = getattr(command, "default_command", command)
         if command.name != "bench":  # It passes its arguments on to another program.
             known = {"--help", *(option for parameter in command.params for option in parameter.opts)}
             own_words = words[: words.index("--")] if "--" in words else words

@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from argosy.node.base.errors import (
         AddressError,
         ArgosyError,
+        ClusterTooOld,
         CorruptionError,
         DirectoryError,
         DirectoryInUse,
@@ -106,6 +107,7 @@ __all__ = [
     "Batch",
     "Change",
     "ClaimedItem",
+    "ClusterTooOld",
     "CompactInfo",
     "CorruptionError",
     "Database",
@@ -161,6 +163,7 @@ _EXPORTS = {
     "argosy.node.base.errors": (
         "AddressError",
         "ArgosyError",
+        "ClusterTooOld",
         "CorruptionError",
         "DirectoryError",
         "DirectoryInUse",

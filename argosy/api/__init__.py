@@ -8,6 +8,7 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `coordination/`: leases and the other objects for coordination between processes.
 - `recipe_methods`: the methods of both databases that create locks, elections, queues and the like.
 - `backup_methods`: the methods of both databases that back up and restore.
+- `cluster_methods`: the methods of both databases that ask about the cluster.
 - `decorator`: the `transactional` decorator.
 - `bulk_sort`: the external sort of a bulk load whose rows are not in key order.
 - `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import AsyncBackupMethods
+from argosy.api.cluster_methods import AsyncClusterMethods
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
@@ -188,7 +189,7 @@ class AsyncTransaction(AsyncKeyValueBase):
         return self._runner.run(guard_with(self._txn, holder))
 
 
-class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods):
+class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, AsyncClusterMethods):
     """An open database, which any number of tasks may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not

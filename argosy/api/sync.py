@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import BackupMethods
+from argosy.api.cluster_methods import ClusterMethods
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
@@ -203,7 +204,7 @@ class Transaction(KeyValueBase):
         self._runner.run(guard_with(self._txn, holder))
 
 
-class Database(KeyValueBase, RecipeMethods, BackupMethods):
+class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
     """An open database, which any number of threads may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not

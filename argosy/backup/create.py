@@ -98,7 +98,8 @@ def _write(
     read_ts, time = (yield closed_timestamp(database)), wall_time()
     if read_ts <= after:
         raise BackupError(f"the database is older than its last backup, as an old copy would be; {FULL_ADVICE}")
-    settings = (yield call_pd(database, GetClusterStatus())).settings.as_dict()
+    status = yield call_pd(database, GetClusterStatus())
+    settings, version = status.settings.as_dict(), status.upgrade.version
     rules = yield call_pd(database, GetAccessRules())
     periods = yield fetch_timeline(database, after, read_ts, wall_time)  # This also logs the backup for audits.
     timeline = periods if after else ()
@@ -111,7 +112,7 @@ def _write(
     files, base_id = tuple(each.describe() for each in staging.writers), None if base is None else base.id
     cluster_id, users = database.router.cluster.hex(), stored_users(rules)
     manifest = Manifest(
-        *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, users, files, timeline
+        *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, users, files, timeline, version
     )
     yield partial(staging.commit, manifest)
     return manifest

@@ -87,7 +87,10 @@ def stored_users(rules: AccessRules) -> tuple[StoredUser, ...]:
 
 
 class Manifest(msgspec.Struct, frozen=True):
-    """The description of one backup. `base_id` is None and `after` is 0 for a full backup."""
+    """The description of one backup. `base_id` is None and `after` is 0 for a full backup.
+
+    `cluster_version` was read after the timestamp was chosen, so no row is of a later version.
+    """
 
     id: Id
     number: Count
@@ -101,6 +104,7 @@ class Manifest(msgspec.Struct, frozen=True):
     users: tuple[StoredUser, ...]
     files: Annotated[tuple[DataFile, ...], msgspec.Meta(max_length=FILES_MAX)]
     timeline: tuple[Period, ...]
+    cluster_version: Count = 1
 
     @property
     def size(self) -> int:

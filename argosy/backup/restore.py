@@ -29,6 +29,7 @@ from argosy.backup.scope import ATTACHMENTS, NOT_RESTORED, spans_without
 from argosy.backup.selection import RestoreTarget, select_target
 from argosy.backup.verify import checked_blocks
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.ranges.base.keys import MAX_KEY, SYSTEM_SPACE, format_range_key, is_valid_key
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
@@ -100,6 +101,7 @@ class Restore:
         """Find the chain and the timestamp."""
         options = self._options
         self._target = yield partial(select_target, self._repository, options.at, options.backup)
+        self._check_version(CLUSTER_VERSIONS.highest)
         self._total_bytes = sum(each.size for each in self._target.chain)
         self._floor = (self._target.newest_ts >> LOGICAL_BITS) + 1 + options.timestamp_gap
         if self._floor > RESTORE_FLOOR_MAX:
@@ -124,12 +126,23 @@ class Restore:
                         self._attached.add(value, commit_ts)
         return size
 
+    def _check_version(self, version: int) -> None:
+        """Raise `BackupError` if the backup may hold rows that nodes at this cluster version do not understand."""
+        needed = self._target.chain[-1].cluster_version
+        if needed > version:
+            raise BackupError(
+                f"the backup is of cluster version {needed}, and the target supports only version {version}; restore "
+                "with the newer release, into a new directory or a cluster whose upgrade is finalized"
+            )
+
     def _source_id(self) -> bytes:
         return bytes.fromhex(self._target.chain[-1].cluster_id) + self._target.timestamp.to_bytes(8, "big")
 
     def check_cluster(self, database: KvDatabase) -> Coro[bytes]:
         """Return the cluster's marker. Raises `BackupError` unless it is empty or holds a part of this restore."""
-        marker: bytes = (yield from call_pd(database, GetClusterStatus())).restore_marker
+        status = yield from call_pd(database, GetClusterStatus())
+        marker: bytes = status.restore_marker
+        self._check_version(status.upgrade.version)
         if marker and marker[:_SOURCE_BYTES] != self._source_id():
             raise BackupError(
                 f"the target holds an unfinished restore of cluster {marker[:16].hex()}; finish that one with --time "

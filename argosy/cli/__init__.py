@@ -12,6 +12,7 @@ Each command family is one module, which holds its click declarations and its im
     ranges.py        ranges, rules, split, merge and move
     decommission.py  drain, undrain, decommission and recommission
     backup.py        backup, restore and compact
+    upgrade.py       upgrade: shows, holds and finalizes the cluster version
     check.py         check: looks for corrupt data
     recover.py       recover: restarts ranges that have lost their quorum
     cert.py          cert: creates and shows TLS certificates
@@ -77,6 +78,7 @@ COMMANDS = {
         "restore": "Restore a backup into an empty cluster or a new directory.",
         "compact": "Return the free space in a data directory to the file system.",
     },
+    "argosy.cli.upgrade": {"upgrade": "Show, hold or finalize the cluster version."},
     "argosy.cli.check": {"check": "Look for corrupt data."},
     "argosy.cli.recover": {"recover": "Recover from a permanently lost quorum."},
     "argosy.cli.cert": {"cert": "Create, renew and show TLS certificates."},

@@ -11,6 +11,7 @@ from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.hot_spots import describe_hot_spot
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
+from argosy.cli.upgrade import describe_upgrade, upgrade_json
 from argosy.node.base.terminal import format_groups
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
@@ -49,7 +50,8 @@ def print_status(session: AdminSession) -> bool:
     certificates = _fetch_certificates(session, status)
     if session.as_json:
         output.print_json(
-            status_json(status) | {"certificates": [] if certificates is None else certificates.to_json()}
+            status_json(status)
+            | {"certificates": [] if certificates is None else certificates.to_json(), "upgrade": upgrade_json(status)}
         )
         return status.healthy
     for line in _status_lines(status, certificates):
@@ -73,6 +75,8 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
         yield f"node {node} is being decommissioned: {count(remaining, 'replica')} left"
     if status.restore_marker:
         yield "a restore is unfinished, so data is missing; if it was interrupted, run `argosy restore` again"
+    if upgrade := describe_upgrade(status.upgrade):
+        yield upgrade
     yield from status.write_stall_reasons
     yield from _corruption_lines(status)
     groups = f"of {status.ranges + 1} Raft groups (the ranges and the placement driver)"

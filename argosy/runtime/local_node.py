@@ -19,6 +19,7 @@ from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import NodeIdentity
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, DataDir, StoredIdentity, open_data_dir
 from argosy.node.storage.integrity.repair import open_state_store
@@ -162,6 +163,9 @@ class LocalNode:
             save_pd_members,
             options.retention,
             busy_seconds=lambda: self.event_loop.busy_seconds,
+            versions=VersionGate(
+                CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions
+            ),
         )
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_superseding_address(directory))
@@ -215,7 +219,8 @@ class LocalNode:
             cluster = os.urandom(CLUSTER_ID_BYTES)
             initial_data = bootstrap_data(cluster, self.address, labels=options.labels)
             state_store.bootstrap(initial_data.rows, initial_data.replica_states)
-            stored = StoredIdentity(cluster, FIRST_NODE, 1, b"", self.address, ((FIRST_NODE, self.address),))
+            routes, version = ((FIRST_NODE, self.address),), CLUSTER_VERSIONS.highest
+            stored = StoredIdentity(cluster, FIRST_NODE, 1, b"", self.address, routes, version, version)
         elif stored is None or not stored.cluster:
             stored = self._join(directory, options)
         elif stored.address != self.address:
@@ -223,6 +228,7 @@ class LocalNode:
             stored = replace(stored, address=self.address)
         if stored != directory.identity:
             directory.write_identity(stored)
+            directory.finish_upgrade()  # A new node has only now learned its cluster version.
         return stored
 
     def _check_address_unclaimed(self, directory: DataDir) -> None:
@@ -276,11 +282,12 @@ class LocalNode:
         if stored is None:
             stored = StoredIdentity(b"", 0, 1, os.urandom(JOIN_TOKEN_BYTES), self.address)
             directory.write_identity(stored)
-        request = JoinCluster(stored.join_token, self.address, options.labels)
+        request = JoinCluster(stored.join_token, self.address, options.labels, CLUSTER_VERSIONS)
         reply = request_join(request, seeds, options.tls_dir, self.event_loop.transport, options.join_seconds)
         if isinstance(reply, Refused):
             raise NodeError(f"the cluster at {options.join} refused to add this node: {reply.reason}")
         assert isinstance(reply, JoinResponse), f"unexpected reply to JoinCluster: {reply}"
+        stored = replace(stored, cluster_version=reply.cluster_version, promised_version=reply.cluster_version)
         return replace(stored, cluster=reply.cluster, node=reply.node, address=self.address, routes=reply.pd_nodes)
 
     def close(self) -> None:

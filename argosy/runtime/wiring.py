@@ -15,6 +15,7 @@ from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.state_machine import Request, StateMachine
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
@@ -67,13 +68,18 @@ class BootstrapData:
 def bootstrap_data(
     cluster: bytes, address: str, settings: ClusterSettings | None = None, labels: tuple[tuple[str, str], ...] = ()
 ) -> BootstrapData:
-    """Return the data of a new cluster: the placement driver and one range over all keys, both only on node 1."""
+    """Return the data of a new cluster: the placement driver and one range over all keys, both only on node 1.
+
+    The cluster has the highest version of this release.
+    """
     single_voter = Configuration(1, 2, (Member(1, FIRST_NODE),))
     replica_states = {
         PD_GROUP_ID: (1, initial_replica_state(single_voter, b"")),
         FIRST_RANGE: (1, initial_replica_state(single_voter, RangeState(MIN_KEY, MAX_KEY).pack())),
     }
-    return BootstrapData(tuple(bootstrap_rows(cluster, address, labels, settings)), replica_states)
+    return BootstrapData(
+        tuple(bootstrap_rows(cluster, address, labels, settings, CLUSTER_VERSIONS.highest)), replica_states
+    )
 
 
 def build_store(
@@ -92,13 +98,14 @@ def build_store(
     store_class: type[Store] = Store,
     watch_limits: WatchLimits | None = None,
     busy_seconds: Callable[[], float] = float,
+    versions: VersionGate | None = None,
 ) -> Store:
     """Build a node's store over the given storage, and start its background tasks.
 
     `pd_members` is the last known (node, address) list of the placement driver, and `on_pd_members_changed` persists
     updates to it. `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it
     is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns
-    the total time for which the node's driver has been busy.
+    the total time for which the node's driver has been busy. `versions` holds the node's stored cluster version.
     """
     store: Store
     router = _node_router(identity, pd_members, rng, lambda: store.now)
@@ -122,9 +129,10 @@ def build_store(
     services |= TurnEndpoint(lambda: store).services() | MonitoringEndpoint(lambda: store, sources).services()
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
     hooks = _store_hooks(lambda: store, router, make_machine, services)
+    hooks.versions = versions or hooks.versions
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     replicas = LocalReplicas(store, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
-    _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds))
+    _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds, hooks.versions))
     return store
 
 

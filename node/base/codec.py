@@ -4,6 +4,9 @@ A `Message` class declares its fields, their types and its tag, and is encoded a
 ...]`. msgspec encodes, decodes and checks the types in C, which matters because nearly every request passes through
 here four times. `typed_decoder` does the same for values without a class.
 
+A later release may append fields to a message. Such a field is ignored if it is empty, and in a reply. Otherwise the
+message is an `UnknownMessage`, like one with an unknown tag (docs/internals/versions.md).
+
 Plain values are written rarely and may stay on disk for years. They are encoded as CBOR. The decoder rejects maps, CBOR
 tags, indefinite lengths and deep nesting, with which a small input could take a lot of memory.
 
@@ -13,16 +16,18 @@ in this module, where the fork and signal handlers recognize it (node/base/inter
 
 import os
 from collections.abc import Callable
-from functools import lru_cache
-from typing import Annotated, Any, ClassVar, Literal, Self, Union
+from functools import cache, lru_cache
+from types import UnionType
+from typing import Annotated, Any, ClassVar, Literal, Self, Union, get_args, get_origin
 
 import cbor2
 import msgspec
 
-from argosy.node.base.errors import Malformed
+from argosy.node.base.errors import Malformed, UnknownMessage
 from argosy.node.base.permissions import KeyAccess, Permission
 
 DEPTH_MAX = 12
+LATER_FIELDS_MAX = 16  # The most fields that a request may have beyond those that this release knows.
 UINT_MAX = (1 << 63) - 1
 UInt = Annotated[int, msgspec.Meta(ge=0, le=UINT_MAX)]
 RequestKind = Literal["command", "query", "nearby", "service"]
@@ -52,6 +57,9 @@ class Dispatchable:
     holds_rows: ClassVar[bool] = False
     # Who may send this request (node/base/permissions.py). A subclass inherits the declaration of its base.
     permission: ClassVar[Permission] = "node"
+    # The cluster version that introduced this message. Nodes refuse a request until the cluster has reached it. A
+    # request that has gained a field overrides this with a property, which is higher if the field is set.
+    since: ClassVar[int] = 1
 
     def key_access(self) -> KeyAccess | None:
         """Return all that a request with the permission "keys" reads and writes. With None, it needs an admin."""
@@ -115,12 +123,12 @@ def message_tags() -> dict[int, str]:
     return {each.__struct_config__.tag: each.__qualname__ for each in _message_classes}  # type: ignore[misc]
 
 
-def decode(body: bytes | memoryview) -> Any:
-    """Decode and validate an untrusted message. Raises `Malformed`."""
+def decode(body: bytes | memoryview, is_reply: bool = False) -> Any:
+    """Decode and validate an untrusted message. Raises `Malformed`, which may be an `UnknownMessage`."""
     try:
         message = _decoder.decode(body)
     except msgspec.DecodeError:
-        message = _decode_with_new_classes(body)
+        message = _decode_with_new_classes(body, is_reply)
     try:
         message.check()
     except ValueError as error:
@@ -131,19 +139,101 @@ def decode(body: bytes | memoryview) -> Any:
 def decode_trusted(body: bytes | memoryview) -> Any:
     """Decode the message of a log entry without `check`, which ran when the leader accepted it.
 
-    Raises `Malformed` if the bytes are not a message of this version.
+    Raises `Malformed` if the bytes are not a message of this version. The node must then stop, because a replica that
+    skipped the entry or a part of it would diverge from the others.
     """
     try:
         return _decoder.decode(body)
     except msgspec.DecodeError:
-        return _decode_with_new_classes(body)
+        pass
+    try:
+        return _decode_with_new_classes(body, False)
+    except UnknownMessage as error:
+        raise UnknownMessage(
+            f"a Raft log holds a command of a later release of Argosy ({error.problem}); start this node with the "
+            "release that the other nodes run. Its data is intact"
+        ) from error
 
 
-def _decode_with_new_classes(body: bytes | memoryview) -> Any:
+def _decode_with_new_classes(body: bytes | memoryview, is_reply: bool) -> Any:
     try:
         return _decoder.rebuild_and_decode(body)
     except msgspec.DecodeError as error:
-        raise Malformed(f"cannot decode {len(body)} bytes as a message of this version: {error}") from error
+        problem = f"cannot decode {len(body)} bytes as a message of this version: {error}"
+    try:
+        return _decoder.decode(_without_later_fields(body, is_reply, problem))
+    except (msgspec.DecodeError, RecursionError) as error:  # Skipping an unknown field does not limit its nesting.
+        raise Malformed(problem) from error
+
+
+class _Head(msgspec.Struct, array_like=True):
+    """The tag of any message."""
+
+    tag: UInt
+
+
+_decode_head = msgspec.msgpack.Decoder(_Head).decode
+_EMPTY_VALUES = frozenset(map(encode, (None, False, 0, "", b"", ())))
+_ABSENT = msgspec.Raw(encode(None))
+_LATER_FIELDS = tuple(f"later_field_{index}" for index in range(LATER_FIELDS_MAX))
+
+
+def _without_later_fields(body: bytes | memoryview, is_reply: bool, problem: str) -> bytes:
+    """Encode a message again, without the fields that a later release has appended to it or to messages inside it.
+
+    Raises `UnknownMessage` or `msgspec.DecodeError`. Only typed decoders see the input, as on the usual path.
+    """
+    tag = _decode_head(body).tag
+    cls = _classes_by_tag(len(_message_classes)).get(tag)
+    if cls is None:
+        raise UnknownMessage(problem, f"unknown tag {tag}")
+    known_part = _lenient_decoder(cls, False)(body)
+    if not is_reply:
+        try:
+            _lenient_decoder(cls, True)(body)
+        except msgspec.DecodeError as error:
+            raise UnknownMessage(problem, f"{cls.__name__} with an unknown field") from error
+    return encode(known_part)
+
+
+@lru_cache(1)
+def _classes_by_tag(count: int) -> dict[Any, type[Message]]:
+    return {each.__struct_config__.tag: each for each in _message_classes[:count]}
+
+
+@cache
+def _lenient_decoder(cls: type[Message], only_empty: bool) -> Callable[[bytes | memoryview], Any]:
+    return msgspec.msgpack.Decoder(_lenient_type(cls, only_empty)).decode
+
+
+def _lenient_type(hint: Any, only_empty: bool) -> Any:
+    """Return a copy of a type in which every message accepts further fields: any, or only empty ones."""
+    origin, arguments = get_origin(hint), get_args(hint)
+    if origin in (tuple, Annotated, Union, UnionType):
+        generic: Any = Union if origin is UnionType else origin
+        return generic[tuple(_lenient_type(each, only_empty) for each in arguments)]
+    if not isinstance(hint, type) or not issubclass(hint, Message):
+        return hint
+    fields: list[Any] = [
+        (each.name, _lenient_type(each.type, only_empty), each.default) for each in msgspec.structs.fields(hint)
+    ]
+    return msgspec.defstruct(
+        hint.__name__,
+        fields + [(name, msgspec.Raw, _ABSENT) for name in _LATER_FIELDS if only_empty],
+        namespace={"__post_init__": _require_empty_later_fields} if only_empty else None,
+        tag=hint.__struct_config__.tag,
+        array_like=True,
+        forbid_unknown_fields=only_empty,
+    )
+
+
+def _require_empty_later_fields(message: Any) -> None:
+    for name in _LATER_FIELDS:
+        value = getattr(message, name)
+        if value is _ABSENT:
+            return
+        if bytes(value) not in _EMPTY_VALUES:
+            raise ValueError("a later field is set")
 
 
 def typed_decoder(schema: Any) -> Callable[[bytes | memoryview], Any]:

@@ -38,8 +38,17 @@ def _restore_error(error_class: type[ArgosyError], arguments: tuple[object, ...]
     return error_class.__new__(error_class, *arguments)
 
 
+class RequestRejected(ArgosyError):
+    """A node refused a request before it had any effect. The router raises this instead of retrying."""
+
+
 @public
-class PermissionDenied(ArgosyError):
+class ClusterTooOld(RequestRejected):
+    """The operation needs a later cluster version, or nodes of a later release. It had no effect."""
+
+
+@public
+class PermissionDenied(RequestRejected):
     """The roles of `user` do not permit the operation. It had no effect, and retrying cannot help."""
 
     def __init__(self, message: str, user: str = "") -> None:
@@ -82,6 +91,14 @@ class UpgradeNeeded(DiskError):
 
 class Malformed(NodeError):
     """Bytes from the network or a file do not have the expected format. They had no effect."""
+
+
+class UnknownMessage(Malformed):
+    """A message of a later release: its tag is unknown, or it sets a field that is. `problem` says which."""
+
+    def __init__(self, message: str, problem: str = "") -> None:
+        super().__init__(message)
+        self.problem = problem or message
 
 
 class VersionMismatch(Malformed):

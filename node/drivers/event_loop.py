@@ -16,7 +16,7 @@ from typing import Any, Protocol
 
 from argosy.node.base.clock import ClockPort
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
-from argosy.node.base.errors import CorruptionError, NodeError
+from argosy.node.base.errors import CorruptionError, NodeError, UnknownMessage
 from argosy.node.protocol.events import DiskFailed, Effects, LogRecord, LogSynced
 from argosy.node.protocol.ports import LocalStorePort, LogStorePort, StateStorePort
 from argosy.node.transport.sockets import READ, WRITE
@@ -195,7 +195,7 @@ class EventLoop:
     def _record_failure(self, error: BaseException) -> None:
         reason = (
             str(error)
-            if isinstance(error, CorruptionError)
+            if isinstance(error, (CorruptionError, UnknownMessage))
             else f"the node stopped after an unexpected error: {error!r}"
         )
         self.stop_reason = self.stop_reason or reason

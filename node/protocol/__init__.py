@@ -8,6 +8,7 @@ messages.py        routing replies and admin requests
 access.py          the messages and interfaces of access control
 disk_messages.py   messages about full disks
 scrub_messages.py  messages that verify and compare replicas
+versions.py        the supported wire and cluster versions, and the gate for newer requests
 tags.py            the tags of all message classes
 raft_codec.py      the wire format of Raft messages
 replica_state.py   the stored format of replica states and tombstones

@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from argosy.node.base.codec import FastStruct
+from argosy.node.protocol.versions import FIRST_VERSION, WIRE_VERSIONS, VersionRange
 from argosy.node.raft.messages import Entry
 
 
@@ -46,7 +47,8 @@ class Hello:
     """The handshake message, which each side sends first.
 
     `routes` has the placement driver's members as the sender last knew them, as (node, address) pairs. `expected_node`
-    is the node that the dialer wants to reach, or at most 0 for any node.
+    is the node that the dialer wants to reach, or at most 0 for any node. `wire_versions` are those that the sender
+    supports.
     """
 
     role: int
@@ -56,6 +58,7 @@ class Hello:
     address: str
     routes: tuple[tuple[int, str], ...]
     expected_node: int = 0
+    wire_versions: VersionRange = WIRE_VERSIONS
 
 
 # -- events ------------------------------------------------------------------------------------------------------
@@ -66,12 +69,13 @@ class Connected:
     """A completed handshake. The driver never reuses a `conn_id`.
 
     `user` identifies a client to access control (node/raftstore/access.py). It is empty for a node, and over TCP
-    without TLS.
+    without TLS. `wire_version` is the highest that both sides support.
     """
 
     conn_id: int
     hello: Hello
     user: str = ""
+    wire_version: int = FIRST_VERSION
 
 
 @dataclass(frozen=True, slots=True)

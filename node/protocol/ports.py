@@ -4,13 +4,14 @@ Asynchronous operations report their completion with the events in node/protocol
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
 from argosy.node.protocol.state_machine import Request, StateMachine, StateView
+from argosy.node.protocol.versions import VersionGate
 
 
 class LogStorePort(Protocol):
@@ -187,3 +188,4 @@ class StoreHooks:
     try_timestamp: Callable[[], int | None]
     routes: AddressBook
     create_authority: Callable[[], Authority] | None = None
+    versions: VersionGate = field(default_factory=VersionGate)

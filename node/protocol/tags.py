@@ -275,3 +275,15 @@ class Tag:
     NODE_METRICS_RESPONSE: Final = 321
     NODE_EVENT: Final = 322
     CHECK_NODE_HEALTH: Final = 323
+
+    # node/protocol/versions.py
+    UNSUPPORTED: Final = 440
+
+    # ranges/placement/protocol/upgrade.py
+    NODE_VERSIONS: Final = 441
+    PUT_NODE_VERSIONS: Final = 442
+    NODE_INCOMPATIBLE: Final = 443
+    HOLD_UPGRADE: Final = 444
+    FINALIZE_UPGRADE: Final = 445
+    GET_CLUSTER_VERSION: Final = 446
+    UPGRADE_STATUS: Final = 447

@@ -13,13 +13,13 @@ because its target sees only a request from a node.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast
 
-from argosy.node.base.codec import decode
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import Malformed
 from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
 from argosy.node.protocol.access import ActAs, Authority, Denied
 from argosy.node.protocol.messages import NotLeader, Refused
 from argosy.node.protocol.state_machine import Caller, Request
+from argosy.node.protocol.versions import decode_request
 from argosy.node.raftstore.audit import AuditedCaller, AuditLog
 from argosy.node.raftstore.proxy import ProxyRequest
 
@@ -63,7 +63,7 @@ class AccessControl:
         yield from ()
         message = cast(ActAs, request.message)
         try:
-            request.message, request.body = decode(message.body), message.body
+            request.message, request.body = decode_request(message.body), message.body
         except Malformed as error:
             return Refused(str(error))
         self._store.handle_requests(self.authorize(message.user, [request]))
@@ -91,7 +91,7 @@ class AccessControl:
         message: Any = request.message
         if type(message) is ProxyRequest:
             try:
-                message = decode(message.body)
+                message = decode_request(message.body)
             except Malformed:
                 return None  # The proxy service refuses a malformed request and gives the reason.
         permission = message.permission

@@ -17,6 +17,7 @@ from argosy.node.protocol.disk_messages import DiskReport
 from argosy.node.protocol.messages import OVERLOADED, Busy, GroupNotFound, NotLeader, Refused
 from argosy.node.protocol.requests import QueryRequest, ServiceRequest
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
 from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
@@ -153,9 +154,15 @@ class Dispatcher(DispatchQueues):
         return batched
 
     def dispatch(self, request: Request) -> None:
-        """Run a service, add a command to its group's batch, or pass a request to its replica."""
-        kind = request.message.kind
-        if kind == "service":
+        """Run a service, add a command to its group's batch, or pass a request to its replica.
+
+        Every request passes here before it is proposed, so this is where one that is too new is refused (rule U1).
+        """
+        message = request.message
+        kind = message.kind
+        if message.since != FIRST_VERSION and (refusal := self._store.hooks.versions.refusal(message)) is not None:
+            self._store.reply(request, refusal)
+        elif kind == "service":
             self._run_service(request)
         elif self.disk.active and kind == "command" and self.disk.intercept(request):
             return

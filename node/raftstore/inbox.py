@@ -1,8 +1,8 @@
 """Validation and delivery of received frames: requests, replies, Raft and support messages, and snapshot chunks.
 
 A frame is decoded completely before any part of it takes effect. A failure during decoding is the sender's fault and
-closes its connection. A failure after that is a bug in this node and stops it. The payload formats are defined in
-node/transport/frame.py.
+closes its connection. A failure after that is a bug in this node and stops it. A request of a later release is no
+failure, and is refused by itself. The payload formats are defined in node/transport/frame.py.
 """
 
 from collections.abc import Callable, Iterable
@@ -15,6 +15,7 @@ from argosy.node.liveness.support import SupportMessage
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
 from argosy.node.protocol.raft_codec import RaftRow, decode_raft_row, encode_raft_row
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.versions import decode_request
 from argosy.node.raft.messages import (
     Append,
     AppendReply,
@@ -37,7 +38,7 @@ def decode_requests(conn_id: int, payload: Iterable[tuple[int, int, int, bytes]]
     """Decode the (request id, group id, range version, body) rows of a REQUESTS frame."""
     requests = []
     for request_id, group_id, range_version, body in payload:
-        requests.append(Request(conn_id, request_id, group_id, range_version, body, decode(body), now))
+        requests.append(Request(conn_id, request_id, group_id, range_version, body, decode_request(body), now))
     return requests
 
 
@@ -45,7 +46,7 @@ def decode_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]
     """Decode the (request id, body) rows of a REPLIES frame."""
     replies = []
     for request_id, body in payload:
-        replies.append((request_id, decode(body)))
+        replies.append((request_id, decode(body, True)))
     return replies
 
 
@@ -56,7 +57,7 @@ def decode_raft_messages(payload: Iterable[RaftRow]) -> list[tuple[int, int, int
 
 def decode_support_messages(payload: Iterable[bytes]) -> list[SupportMessage]:
     """Decode the messages of a SUPPORT frame."""
-    messages = list(map(decode, payload))
+    messages = [decode(body, True) for body in payload]
     for each in messages:
         if not isinstance(each, SupportMessage):
             raise Malformed("a support frame contains a message of another kind")

@@ -10,6 +10,7 @@ from argosy.node.base.config import KEYS_SCANNED_PER_STEP
 from argosy.node.base.coroutine import LOCAL_NODE, Send
 from argosy.node.protocol.requests import QueryRequest
 from argosy.node.protocol.state_machine import Answer, Request, StateMachine
+from argosy.node.protocol.versions import FIRST_VERSION
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
@@ -41,6 +42,8 @@ class LocalReader:
         """Return the reply to a query for a group whose lease this node holds, or None if it needs the normal path."""
         store, message = self._store, instruction.message
         if instruction.node not in (LOCAL_NODE, store.identity.node) or message.kind != "query":
+            return None
+        if message.since != FIRST_VERSION and message.since > store.hooks.versions.version:
             return None
         if store.keys_scanned >= KEYS_SCANNED_PER_STEP and cast(QueryRequest, message).is_long:
             return None

@@ -9,7 +9,7 @@ use a proxy.
 from collections.abc import Callable, Iterable
 from typing import Any, cast
 
-from argosy.node.base.codec import Message, UInt, decode, encode
+from argosy.node.base.codec import Message, UInt, encode
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import Malformed
@@ -17,6 +17,7 @@ from argosy.node.protocol.messages import NotLeader, Refused
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import UnknownRequest, decode_request
 
 RequestRow = tuple[int, int, int, bytes]  # The request id, group id, range version and body.
 
@@ -48,9 +49,11 @@ def serve_proxy_request(request: Request, is_reachable: Callable[[int], bool]) -
     if not is_reachable(message.node):
         return NotLeader(message.group_id, 0)
     try:
-        inner = decode(message.body)
+        inner = decode_request(message.body)
     except Malformed:
         inner = message
+    if type(inner) is UnknownRequest:
+        return inner.refusal()
     if type(inner) is ProxyRequest:
         return Refused("the proxied request is malformed or is itself a proxy request")
     return (yield Send(message.node, message.group_id, message.range_version, inner, REQUEST_TIMEOUT_SECONDS))

@@ -20,7 +20,9 @@ from argosy.node.base.errors import Malformed, VersionMismatch
 from argosy.node.protocol.events import RAFT, REQUESTS, FrameKind
 from argosy.node.protocol.raft_codec import RaftRow
 
-VERSION: Final = 0xA9  # The version of the framing and of all messages. The upper four bits never change.
+# The version of the header and the handshake. It stays as it is, because all else is negotiated in the handshake.
+# Releases that could not negotiate have lower numbers with the same upper four bits.
+VERSION: Final = 0xAA
 HEADER: Final = Struct(">BBII")
 RAFT_ROWS_PER_FRAME: Final = 32  # Longer lists of rows are encoded in parts of this size.
 # A client's REQUESTS frame of this size stays undecoded until it is admitted. It may hold hundreds of small requests,
@@ -161,7 +163,8 @@ class FrameDecoder:
         if version != VERSION:
             return VersionMismatch(
                 f"the peer runs another version of Argosy (its protocol version is {version:#x}, this one is "
-                f"{VERSION:#x}); all nodes and clients of a cluster must run compatible versions"
+                f"{VERSION:#x}), and the two cannot work together; stop all nodes, upgrade all nodes and clients, and "
+                "start them again"
             )
         if kind not in self.kinds:
             return Malformed(f"unexpected frame of kind {kind}")

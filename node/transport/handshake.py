@@ -1,9 +1,11 @@
 """Pure functions that validate a handshake and choose between duplicate connections.
 
-The dialer sends HELLO. The listener answers with WELCOME, or with REFUSED and a reason.
+The dialer sends HELLO. The listener answers with WELCOME, or with REFUSED and a reason. Each side states its range of
+wire versions, and both use the highest that they share. Fields that a later release appends to a Hello are ignored.
 """
 
 from argosy.node.protocol.events import FrameKind, Hello, PeerRole
+from argosy.node.protocol.versions import VersionRange
 
 HELLO_BYTES_MAX = 64 << 10  # The limit of a frame during the handshake.
 SIMULTANEOUS_DIAL_SECONDS = 2.0  # Two connections established within this time count as simultaneous dials.
@@ -19,17 +21,27 @@ ALREADY_CONNECTED_MESSAGE = "these two nodes are already connected"
 def decode_hello(payload: object) -> Hello | None:
     """Decode a handshake payload. Returns None if it is malformed."""
     match payload:
-        case (int(role), bytes(cluster), int(node), int(incarnation), str(address), tuple(routes), int(expected_node)):
+        case (
+            int(role),
+            bytes(cluster),
+            int(node),
+            int(incarnation),
+            str(address),
+            tuple(routes),
+            int(expected_node),
+            (int(lowest), int(highest)),
+            *_,
+        ):
             pass
         case _:
             return None
     valid_routes = all(
         type(row) is tuple and len(row) == 2 and type(row[0]) is int and type(row[1]) is str for row in routes
     )
-    valid_role = role in (PeerRole.NODE, PeerRole.CLIENT)
-    return (
-        Hello(role, cluster, node, incarnation, address, routes, expected_node) if valid_routes and valid_role else None
-    )
+    wire_versions = VersionRange(lowest, highest)
+    if not valid_routes or role not in (PeerRole.NODE, PeerRole.CLIENT) or not wire_versions.is_valid():
+        return None
+    return Hello(role, cluster, node, incarnation, address, routes, expected_node, wire_versions)
 
 
 def encode_hello(hello: Hello) -> tuple[object, ...]:
@@ -42,7 +54,14 @@ def encode_hello(hello: Hello) -> tuple[object, ...]:
         hello.address,
         hello.routes,
         hello.expected_node,
+        (hello.wire_versions.lowest, hello.wire_versions.highest),
     )
+
+
+def negotiate(local: Hello, remote: Hello) -> int:
+    """Return the highest wire version that both sides support, or 0 if there is none."""
+    highest = min(local.wire_versions.highest, remote.wire_versions.highest)
+    return highest if highest >= max(local.wire_versions.lowest, remote.wire_versions.lowest) else 0
 
 
 def check_handshake(local: Hello, remote: Hello, outbound: bool, expected_node: int) -> str | None:
@@ -50,6 +69,13 @@ def check_handshake(local: Hello, remote: Hello, outbound: bool, expected_node: 
 
     On an outbound connection the peer must be `expected_node`, unless that is 0 or less.
     """
+    if not negotiate(local, remote):
+        dialer, listener = (local, remote) if outbound else (remote, local)
+        return (
+            f"node {listener.node} runs another version of Argosy: it supports wire version {listener.wire_versions}, "
+            f"and the connecting {PeerRole(dialer.role).name.lower()} supports {dialer.wire_versions}; upgrade the "
+            "older one, because only neighboring releases work together"
+        )
     return _check_outbound(local, remote, expected_node) if outbound else _check_inbound(local, remote)
 
 

@@ -42,6 +42,7 @@ from argosy.node.transport.handshake import (
     decode_hello,
     encode_hello,
     is_misdirected,
+    negotiate,
     prefer_new_connection,
 )
 from argosy.node.transport.heartbeat import reason_to_close
@@ -393,9 +394,8 @@ class Transport:
             self._clients.add(conn.conn_id)
             conn.decoder.defer_batches = True
         conn.decoder.finish_handshake(allowed_kinds(local, remote))
-        self._events.append(
-            Connected(conn.conn_id, remote, conn.client_user() if remote.role == PeerRole.CLIENT else "")
-        )
+        user = conn.client_user() if remote.role == PeerRole.CLIENT else ""
+        self._events.append(Connected(conn.conn_id, remote, user, negotiate(local, remote)))
 
     # -- receiving -------------------------------------------------------------------------------------------------
 

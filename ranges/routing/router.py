@@ -17,6 +17,7 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
 from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
+from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
@@ -38,9 +39,10 @@ T = TypeVar("T")
 
 GET_ONE_TIMESTAMP = GetTimestamps(1)
 MOVED = EpochNotMatch(())  # returned by `call` if the range version has changed since the first attempt
-# The replies that the router handles itself. `call` returns none of them except MOVED, and raises
-# PermissionDenied for Denied. That speaks only for the last attempt.
-ROUTING_ERRORS = frozenset((NotLeader, GroupNotFound, Busy, RangeNotReady, EpochNotMatch, Denied))
+# The replies whose `error()` the router raises, which is a `RequestRejected`. That speaks only for the last attempt.
+REJECTIONS = (Denied, Unsupported)
+# The replies that the router handles itself. `call` returns none of them except MOVED.
+ROUTING_ERRORS = frozenset((NotLeader, GroupNotFound, Busy, RangeNotReady, EpochNotMatch, *REJECTIONS))
 
 
 @dataclass(slots=True)
@@ -155,7 +157,7 @@ class Router:
             self._update_leader(group_id, node, reply)
         elif type(reply) is EpochNotMatch:
             self.range_cache.update(reply.descriptors)
-        elif type(reply) is Denied:
+        elif type(reply) in REJECTIONS:
             raise reply.error()
 
     # -- ranges ----------------------------------------------------------------------------------------------------
@@ -264,7 +266,7 @@ class Router:
             case RangeNotReady():
                 range_cache.set_leader(group_id, node)
                 yield from self.locate(key, RPC_TIMEOUT_SECONDS)
-            case Denied():
+            case Denied() | Unsupported():
                 raise reply.error()
             case _:  # Busy: retry at the same node after a delay
                 result.reason = reply.reason or "the leader of the range is overloaded"
@@ -394,9 +396,9 @@ class Router:
             yield self._backoff.sleep(retry, deadline, _leaderless_group(group_id, reply))
 
     def _update_leader(self, group_id: int, node: int, reply: Any) -> None:
-        """Update the cached leader after a timeout or routing error. Raises PermissionDenied."""
+        """Update the cached leader after a timeout or routing error. Raises RequestRejected."""
         kind, range_cache = type(reply), self.range_cache
-        if kind is Denied:
+        if kind in REJECTIONS:
             raise reply.error()
         if reply is None:
             self._record_timeout(group_id, node)

@@ -8,7 +8,7 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.operators import Operator
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.storage.key_encoding import VERSION_KEY
-from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown, PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import Aborted, BadInput, ClusterTooOld, OutcomeUnknown, PermissionDenied, Unavailable
 
 T = TypeVar("T")
 
@@ -29,6 +29,8 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
         raise SqlError("08006", str(error)) from error
     except PermissionDenied as error:
         raise SqlError("42501", str(error)) from error
+    except ClusterTooOld as error:
+        raise SqlError("0A000", str(error)) from error
     except BadInput as error:
         raise SqlError("54000", str(error)) from error
 

@@ -2,7 +2,7 @@
 
     python -m tests.mutants.sweep SECONDS DISK WORKLOAD …        DISK is `files` or `simulated`
 
-A WORKLOAD may also name a scenario of tests/simulator/load_scenarios.py.
+A WORKLOAD may also name a scenario of tests/simulator/load_scenarios.py, or be `upgrade`.
 
 The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError` and
 `NameError` do not count, because they indicate an outdated patch.
@@ -16,8 +16,9 @@ from collections.abc import Sequence
 from types import FrameType
 
 from argosy.testing.runner.simulation import Simulation
-from tests.simulator.load_scenarios import SCENARIOS
+from tests.simulator import load_scenarios, upgrade_scenario
 
+SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade}
 FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
 

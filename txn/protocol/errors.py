@@ -5,7 +5,9 @@ in starting and stopping a node are in `node/base/errors.py`.
 """
 
 from argosy.node.base.errors import ArgosyError as ArgosyError
+from argosy.node.base.errors import ClusterTooOld as ClusterTooOld
 from argosy.node.base.errors import PermissionDenied as PermissionDenied
+from argosy.node.base.errors import RequestRejected as RequestRejected
 from argosy.node.base.errors import public
 
 SNAPSHOT_TOO_OLD_MESSAGE = (
@@ -114,4 +116,5 @@ OPERATION_ERRORS = (
     LeaseExpired,
     LockLost,
     PermissionDenied,
+    ClusterTooOld,
 )

@@ -66,11 +66,12 @@ class MembershipAdmin:
     def join(self, node: SimNode) -> Coro[None]:
         """Join a node to the cluster, and start it."""
         token = (b"%d" % node.node).ljust(JOIN_TOKEN_BYTES, b"\0")
-        reply = yield from self._send_until_answered(JoinCluster(token, node.address))
+        reply = yield from self._send_until_answered(JoinCluster(token, node.address, (), node.supported_versions))
         assert isinstance(reply, JoinResponse), f"unexpected reply to a join: {reply}"
         assert reply.node == node.node, "node ids must be assigned in the order of joining"
         self._router.range_cache.update_addresses([(node.node, node.address)])
         node.saved_routes = reply.pd_nodes
+        node.saved_versions = reply.cluster_version, reply.cluster_version
         node.restart()
 
     def request_new_node(self) -> None:

@@ -14,6 +14,7 @@ from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_T
 from argosy.node.protocol import raft_codec  # noqa: F401  # registers the Raft messages with the codec
 from argosy.node.protocol.events import Hello
 from argosy.node.protocol.ports import NodeIdentity
+from argosy.node.protocol.versions import VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.runtime.wiring import bootstrap_data, build_store
@@ -324,6 +325,7 @@ class Simulation:
             store_class=ObservedStore,
             watch_limits=None if self._watch_checker is None else self._watch_checker.limits,
             busy_seconds=lambda: (node.stepper.busy_seconds - busy_at_start) * self.slowness,
+            versions=VersionGate(node.supported_versions, *node.saved_versions, node.save_versions),
         )
         if self._watch_checker is not None:
             self._watch_checker.attach(store)

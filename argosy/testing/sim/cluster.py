@@ -9,6 +9,7 @@ from argosy.node.base.errors import DiskError
 from argosy.node.base.terminal import format_groups
 from argosy.node.protocol.events import Effects, Hello
 from argosy.node.protocol.replica_state import decode_replica_state, encode_quarantine
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION
 from argosy.node.raft.membership import all_members
 from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.integrity.repair import classify_damage
@@ -58,6 +59,8 @@ class SimNode(SimProcess):
         self.mid_step_crash: Callable[[int], int] | None = None
         # The placement driver's members, as a real node stores them in its data directory.
         self.saved_routes: tuple[tuple[int, str], ...] = ()
+        self.supported_versions = cluster.supported_versions  # those of the release with which it next starts
+        self.saved_versions = FIRST_VERSION, FIRST_VERSION  # the cluster version, and the promised one
         self._support_version = -1  # version of the support table at the last check
         self._leader_states: dict[int, Any] = {}  # group -> the leader state last reported to the checker
         self.log_store: CheckedLogStore
@@ -78,6 +81,12 @@ class SimNode(SimProcess):
     def save_routes(self, routes: tuple[tuple[int, str], ...]) -> None:
         """Persist the placement driver's members for the next start."""
         self.saved_routes = routes
+
+    def save_versions(self, version: int, promised: int) -> bool:
+        """Persist the cluster version and the promised one. Returns False on a full disk."""
+        if self.disk.free_bytes > 0:
+            self.saved_versions = version, promised
+        return self.disk.free_bytes > 0
 
     def restart(self) -> None:
         """Start the node from its disk, unless it is up or dead. A node that cannot open its disk is lost."""
@@ -280,6 +289,7 @@ class SimCluster:
         self.nodes: list[SimNode] = []
         self.client_names: list[str] = []  # names of the processes that are not nodes
         self.log: Callable[[str], None] = lambda text: None
+        self.supported_versions = CLUSTER_VERSIONS  # the cluster versions that new nodes support
         self.changes_addresses = False  # whether nodes restart at new addresses
         # Name -> a function that starts the admin operation with the given random source.
         self.admin_operations: dict[str, Callable[[Random], None]] = {}

@@ -17,14 +17,19 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
 from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
 from argosy.node.base.fork import fork_registry
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, incompatibility
 from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
 
 FORMAT_VERSION = 6
 FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
+# The format of each supported cluster version whose format is not FORMAT_VERSION. A directory keeps it until its node
+# promises a later version, so that the previous release can still open it (rule U5).
+EARLIER_FORMATS: dict[int, int] = {}
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16
 RESTORE_DIRECTORY = "unfinished-restore"  # `argosy restore` builds a new directory's files in here.
+_NEWER_VERSION_ADVICE = "a newer version, such as the one that last ran on it; a finished upgrade cannot be rolled back"
 _MAGIC = b"argosy identity\n"
 _RECOVERING_FILE = "recovering"
 _RECOVERED_PREFIX = "recovered-"  # The prefix of the JSON files that keep the logs from before a recovery.
@@ -43,6 +48,7 @@ class StoredIdentity:
     - `incarnation` counts the node's starts, and is durable before it is used.
     - `join_token` makes a repeated join request idempotent.
     - `routes` holds the last known (node, address) pairs of the placement driver's members.
+    - `cluster_version` and `promised_version` are those of `VersionGate` (node/protocol/versions.py).
     """
 
     cluster: bytes
@@ -51,6 +57,8 @@ class StoredIdentity:
     join_token: bytes
     address: str
     routes: tuple[tuple[int, str], ...] = ()
+    cluster_version: int = FIRST_VERSION
+    promised_version: int = FIRST_VERSION
 
 
 @mypyc_attr(weakrefs=True)
@@ -104,10 +112,20 @@ class DataDir:
         self.identity = identity
 
     def finish_upgrade(self) -> None:
-        """Record that the state store has the current format, so that older versions refuse the directory."""
-        if self.format_version != FORMAT_VERSION and self.identity is not None:
-            self.format_version = FORMAT_VERSION
+        """Record the format of the promised cluster version, so that older releases refuse the directory."""
+        if self.identity is not None and self.format_version < _format_of(self.identity.promised_version):
+            self.format_version = _format_of(self.identity.promised_version)
             self.write_identity(self.identity)
+
+    def save_versions(self, version: int, promised: int) -> bool:
+        """Store the cluster version and the promised one. Returns False if the disk does not take them."""
+        assert self.identity is not None, "a running node must have an identity"
+        try:
+            self.write_identity(replace(self.identity, cluster_version=version, promised_version=promised))
+            self.finish_upgrade()
+        except DirectoryError:
+            return False
+        return True
 
     def _store_identity(self, identity: StoredIdentity, required: bool) -> None:
         """Write the identity file. If it is `required` and the disk is full, free space for it. Raises `OSError`.
@@ -328,8 +346,20 @@ def _write_pid(lock_fd: int) -> None:
         pass  # The disk is full. The lock works without the process id.
 
 
+def _format_of(cluster_version: int) -> int:
+    return EARLIER_FORMATS.get(cluster_version, FORMAT_VERSION)
+
+
+def _check_release(path: Path, identity: StoredIdentity) -> None:
+    """Raise `DirectoryError` if this release must not run the node (rule U3)."""
+    reason = incompatibility(CLUSTER_VERSIONS, identity.cluster_version, identity.promised_version)
+    if identity.cluster and reason:
+        raise DirectoryError(f"cannot open {path}: {reason}")
+
+
 def _encode_identity(identity: StoredIdentity, version: int = FORMAT_VERSION) -> bytes:
-    body = encode_plain((version, *astuple(identity)))
+    fields = astuple(identity)
+    body = encode_plain((version, *(fields[:-2] if identity.promised_version == FIRST_VERSION else fields)))
     return _MAGIC + crc32(body).to_bytes(4, "big") + body
 
 
@@ -342,7 +372,7 @@ def _read_identity(path: Path) -> tuple[int, StoredIdentity | None]:
             raise DirectoryError(
                 f"{path / 'identity'} is missing, although a node has run in this directory; {RECOVERY_ADVICE}"
             ) from None
-        return FORMAT_VERSION, None
+        return _format_of(CLUSTER_VERSIONS.lowest), None
     except OSError as error:
         raise DirectoryError(f"the identity in {path} cannot be read: {error}") from error
     start = len(_MAGIC) + 4
@@ -358,11 +388,13 @@ def _decode_identity(path: Path, body: bytes) -> tuple[int, StoredIdentity]:
     try:
         version, *fields = decode_plain(body)
         if not FORMAT_VERSION_MIN <= version <= FORMAT_VERSION:
-            alternative = "a newer version" if version > FORMAT_VERSION else "the version that created it"
+            alternative = _NEWER_VERSION_ADVICE if version > FORMAT_VERSION else "the version that created it"
             raise DirectoryError(
                 f"{path} has format version {version}, but this version of Argosy supports "
                 f"{FORMAT_VERSION_MIN} to {FORMAT_VERSION}: use {alternative}"
             )
-        return version, StoredIdentity(*fields)
+        identity = StoredIdentity(*fields)
+        _check_release(path, identity)
+        return version, identity
     except (Malformed, ValueError, TypeError) as error:
         raise DirectoryError(f"{path / 'identity'} is not a valid identity file: {error}") from error

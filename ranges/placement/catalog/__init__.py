@@ -4,6 +4,7 @@
 - `leader_state`: node liveness and other state that only the leader keeps.
 - `access`: the stored users and roles.
 - `restore`: the marker of an unfinished restore, and its jump of the oracle.
+- `versions`: the cluster version, and the rules by which it rises.
 - `heartbeats`: extraction of descriptors and range statistics from node heartbeats.
 - `timestamp_oracle`: the timestamp window, and the samples that serve stale reads.
 """

@@ -6,6 +6,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.placement.metadata.range_index import RangeEntry, RangeIndex, min_next_replica_id
 from argosy.ranges.placement.protocol.config import COMMAND_TIMEOUT_SECONDS, POLL_SECONDS, RANGES_PER_HEARTBEAT_MAX
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat, PutDescriptors, PutNode
+from argosy.ranges.placement.protocol.upgrade import PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 
@@ -21,7 +22,7 @@ def new_descriptors(range_index: RangeIndex, heartbeat: NodeHeartbeat) -> PutDes
     return PutDescriptors(tuple(entry.descriptor for entry in newer), tuple(entry.next_replica_id for entry in newer))
 
 
-def propose_update(command: PutNode | PutDescriptors) -> Coro[None]:
+def propose_update(command: PutNode | PutDescriptors | PutNodeVersions) -> Coro[None]:
     """Propose a catalog update found in a heartbeat. The heartbeat is then evaluated again."""
     reply = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, command, COMMAND_TIMEOUT_SECONDS)
     if type(reply) is not Done:

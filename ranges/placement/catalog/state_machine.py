@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from argosy.node.base.codec import decode
+from argosy.node.base.codec import decode_trusted
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
 from argosy.node.protocol.messages import Done, DropReplica, Refused
@@ -28,6 +28,7 @@ from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.restore import apply_restore_marker
+from argosy.ranges.placement.catalog.versions import VersionCatalog
 from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
 from argosy.ranges.placement.metadata.merges import MergeTracker
 from argosy.ranges.placement.metadata.node_states import is_superseded, with_incarnation, with_state
@@ -61,6 +62,7 @@ from argosy.ranges.placement.protocol.messages import (
     SetSettings,
     TimestampsResponse,
 )
+from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.health import (
     cluster_status,
@@ -127,6 +129,7 @@ class ClusterCatalog:
         self.next_ids = self._storage.next_ids()
         self.settings = self._storage.settings()
         self.access = AccessCatalog(self._storage)
+        self.versions = VersionCatalog(self._storage, self.nodes)
         self.range_index = RangeIndex()
         self.merges = MergeTracker(self._storage)
         self.cluster_view = ClusterView(self.settings)
@@ -160,7 +163,7 @@ class ClusterCatalog:
 
     def apply(self, body: bytes, request: Request | None) -> ApplyResult:
         """Apply one committed command."""
-        message = request.message if request is not None else decode(body)
+        message = request.message if request is not None else decode_trusted(body)
         return _COMMANDS[type(message)](self, message)
 
     def read(self, request: Request, now: float) -> Answer | Wait:
@@ -253,6 +256,8 @@ class ClusterCatalog:
     # -- commands --------------------------------------------------------------------------------------------------
 
     def _apply_join(self, message: JoinCluster) -> ApplyResult:
+        if (refusal := self.versions.refuse_join(message.supported)) is not None:
+            return ApplyResult(refusal)
         node = self._storage.node_for_token(message.token)
         if node is None:
             node = self.next_ids.node
@@ -260,8 +265,10 @@ class ClusterCatalog:
             self._storage.put_next_ids(self.next_ids)
             self._storage.put_token(message.token, node)
         record = self.nodes.get(node, NodeRecord(node, 0, "up", message.address, message.labels))
+        self.versions.on_join(node, message.supported)
         self._put_node(replace(record, address=message.address, labels=message.labels))
-        return ApplyResult(JoinResponse(self._storage.cluster_id(), node, self._pd_addresses()), effects=NODES_CHANGED)
+        reply = JoinResponse(self._storage.cluster_id(), node, self._pd_addresses(), self.versions.version)
+        return ApplyResult(reply, effects=NODES_CHANGED)
 
     def _apply_put_node(self, message: PutNode) -> ApplyResult:
         return self._update_node(with_incarnation(self.nodes.get(message.node), message))
@@ -276,6 +283,7 @@ class ClusterCatalog:
         if isinstance(row, Refused):
             return ApplyResult(row)
         self._put_node(row)
+        self.versions.advance()  # The last outdated node may have been removed.
         return ApplyResult(Done(), effects=NODES_CHANGED)
 
     def _apply_set_settings(self, message: SetSettings) -> ApplyResult:
@@ -319,6 +327,7 @@ class ClusterCatalog:
         self.next_ids = apply_recovery(message, self._storage, self.merges)
         for row in recovered_node_records(message, self.nodes):
             self._put_node(row)
+        self.versions.advance()
         return ApplyResult(Done(), effects=NODES_CHANGED)
 
     def _apply_put_descriptors(self, message: PutDescriptors) -> ApplyResult:
@@ -417,7 +426,7 @@ class ClusterCatalog:
         replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
         broken = self.leader_state.connectivity.broken_links(self.now)
         status = cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds, broken)
-        marker = self._storage.restore_marker()
+        marker, status = self._storage.restore_marker(), status.replace(upgrade=self.versions.status())
         return Answer(status.replace(healthy=status.healthy and not marker, replaced=replaced, restore_marker=marker))
 
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
@@ -434,6 +443,8 @@ class ClusterCatalog:
             return Answer(Refused(f"node {heartbeat.node} is not a member of this cluster"))
         if record.state == "removed" or is_superseded(record, heartbeat):
             return Answer(NodeRemoved() if record.state == "removed" else NodeSuperseded(record.address))
+        if (outcome := self.versions.check_heartbeat(heartbeat.node, heartbeat.versions)) is not None:
+            return outcome
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
@@ -455,11 +466,9 @@ class ClusterCatalog:
         drops += tuple(
             [DropReplica(*each) for each in heartbeat.quarantined if self.is_removed(each[0], heartbeat.node, each[1])]
         )
-        return Answer(
-            NodeHeartbeatResponse(
-                leader_state.term, leader_state.address_version, addresses, self._pd_addresses(), drops, suspects
-            )
-        )
+        routes = leader_state.address_version, addresses, self._pd_addresses()
+        versions = self.versions.version, self.versions.target
+        return Answer(NodeHeartbeatResponse(leader_state.term, *routes, drops, suspects, *versions))
 
     def _pd_addresses(self) -> tuple[tuple[int, str], ...]:
         nodes = sorted({member.node for member in self._configuration.voters})
@@ -484,6 +493,9 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     SetNodeState: ClusterCatalog._apply_set_node_state,
     SetSettings: ClusterCatalog._apply_set_settings,
     SetAccessRules: lambda catalog, command: catalog.access.apply(command),
+    PutNodeVersions: lambda catalog, command: catalog.versions.apply_report(command),
+    HoldUpgrade: lambda catalog, _: catalog.versions.apply_hold(),
+    FinalizeUpgrade: lambda catalog, _: catalog.versions.apply_finalize(),
     AllocateGroup: ClusterCatalog._apply_allocate_group,
     BeginMerge: ClusterCatalog._apply_begin_merge,
     EndMerge: ClusterCatalog._apply_end_merge,
@@ -502,5 +514,6 @@ _QUERIES: dict[type, Callable[[ClusterCatalog, Any], Answer | Wait]] = {
     ListNodes: ClusterCatalog._list_nodes,
     ListRanges: ClusterCatalog._list_ranges,
     GetClusterStatus: ClusterCatalog._cluster_status,
+    GetClusterVersion: lambda catalog, _: Answer(catalog.versions.status().replace(nodes=())),
     GetDrainProgress: ClusterCatalog._get_drain_progress,
 }

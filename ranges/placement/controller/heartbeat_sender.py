@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.ports import NodeIdentity
+from argosy.node.protocol.versions import VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
@@ -28,6 +29,7 @@ from argosy.ranges.placement.protocol.config import (
 )
 from argosy.ranges.placement.protocol.decommission import NodeRemoved, NodeSuperseded, duplicate_node_message
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat, NodeHeartbeatResponse, RangeReport
+from argosy.ranges.placement.protocol.upgrade import NodeIncompatible, NodeVersions
 from argosy.ranges.state.state_machine import RangeStateMachine
 
 UpdateAddresses = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], ...]], None]
@@ -164,6 +166,10 @@ class LocalReplicas:
         self._store.superseded_by = address
         self._store.stop_reason = duplicate_node_message(self._store.identity.node, address)
 
+    def stop_incompatible(self, reason: str) -> None:
+        """Stop the node because its release does not support the cluster version."""
+        self._store.stop_reason = f"node {self._store.identity.node} stops: {reason}"
+
     def _is_needed_for_merge(self, group_id: int) -> bool:
         """Return whether the local merge target may still apply `CommitMerge`, which needs this frozen replica."""
         groups = self._store.replicas.by_group
@@ -205,7 +211,14 @@ class HeartbeatSender:
     - An inactive group costs nothing, and a descriptor is built only for a group with something to report.
     """
 
-    def __init__(self, replicas: LocalReplicas, call_pd: CallPd, busy_seconds: Callable[[], float] = float) -> None:
+    def __init__(
+        self,
+        replicas: LocalReplicas,
+        call_pd: CallPd,
+        busy_seconds: Callable[[], float] = float,
+        versions: VersionGate | None = None,
+    ) -> None:
+        self._versions = versions or VersionGate()
         self._replicas = replicas
         self._call_pd = call_pd
         self._busy_seconds = busy_seconds
@@ -238,14 +251,17 @@ class HeartbeatSender:
                 self._replicas.stop_removed()
             if type(reply) is NodeSuperseded:
                 self._replicas.stop_superseded(reply.address)
+            if type(reply) is NodeIncompatible:
+                self._replicas.stop_incompatible(reply.reason)
             if type(reply) is not NodeHeartbeatResponse:
                 return
+            has_news = self._versions.learn(reply.cluster_version, reply.target_version)
             if not self._handle_response(reply, batch):
                 changes = self._collect_changes()  # a new leader needs a full report
                 continue
             for group_id in batch:
                 del changes[group_id]
-            if not changes:
+            if not changes and not has_news:
                 return
 
     def _sample(self) -> None:
@@ -288,7 +304,7 @@ class HeartbeatSender:
         return changes
 
     def _build_heartbeat(self, batch: dict[int, LocalReplica | None]) -> NodeHeartbeat:
-        identity = self._replicas.identity()
+        identity, gate = self._replicas.identity(), self._versions
         led_ranges: list[RangeReport] = []
         replicas: list[tuple[int, int]] = []
         split_siblings: list[RangeDescriptor] = []
@@ -322,6 +338,7 @@ class HeartbeatSender:
             self._replicas.unreachable()[:RANGES_PER_HEARTBEAT_MAX],
             self._meter.busy_percent,
             self._meter.minor_work,
+            NodeVersions(gate.supported.lowest, gate.supported.highest, gate.version, gate.promised),
         )
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:

@@ -10,11 +10,13 @@ from dataclasses import dataclass
 from argosy.node.base.codec import decode, decode_plain, encode, encode_plain
 from argosy.node.protocol.state_machine import StateView
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, encode_key
 from argosy.ranges.placement.metadata.range_index import RangeEntry
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
+from argosy.ranges.placement.protocol.upgrade import NodeVersions
 
 CATALOG_START = b"\x00"
 CATALOG_END = b"\x01"
@@ -26,6 +28,8 @@ _RESTORE_KEY = b"\x00b"
 _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
 _ACCESS_RULES_KEY = b"\x00a"
+_VERSION_KEY = b"\x00v"
+_NODE_VERSIONS_PREFIX = b"\x00w"
 _NODE_PREFIX = b"\x00n"
 _TOKEN_PREFIX = b"\x00t"
 _RANGE_PREFIX = b"\x00d"
@@ -131,6 +135,26 @@ class CatalogStorage:
         """Write the users and their roles."""
         self._view.put(_ACCESS_RULES_KEY, EMPTY_SUFFIX, encode(rules))
 
+    def cluster_version(self) -> tuple[int, int, bool]:
+        """Return the cluster version, its target, and whether it is held. Without a row, it is the first version."""
+        row = self._view.get(_VERSION_KEY, EMPTY_SUFFIX)
+        version, target, held = (FIRST_VERSION, FIRST_VERSION, False) if row is None else decode_plain(row)
+        return version, target, held
+
+    def put_cluster_version(self, version: int, target: int, held: bool) -> None:
+        """Write the cluster version, its target, and whether it is held."""
+        self._view.put(_VERSION_KEY, EMPTY_SUFFIX, encode_plain((version, target, held)))
+
+    def node_versions(self) -> Iterator[tuple[int, NodeVersions]]:
+        """Yield each node that has ever reported more than the first version, with its last report."""
+        for key, _, value in self._view.scan(_NODE_VERSIONS_PREFIX, _prefix_end(_NODE_VERSIONS_PREFIX)):
+            yield int.from_bytes(key[len(_NODE_VERSIONS_PREFIX) :]), NodeVersions(*decode_plain(value))
+
+    def put_node_versions(self, node: int, versions: NodeVersions) -> None:
+        """Write the versions of a node."""
+        value = encode_plain((versions.lowest, versions.highest, versions.version, versions.promised))
+        self._view.put(_NODE_VERSIONS_PREFIX + node.to_bytes(8), EMPTY_SUFFIX, value)
+
     def node_for_token(self, token: bytes) -> int | None:
         """Return the node that joined with this token, if any."""
         row = self._view.get(_TOKEN_PREFIX + token, EMPTY_SUFFIX)
@@ -188,7 +212,11 @@ class CatalogStorage:
 
 
 def bootstrap_rows(
-    cluster_id: bytes, address: str, labels: tuple[tuple[str, str], ...] = (), settings: ClusterSettings | None = None
+    cluster_id: bytes,
+    address: str,
+    labels: tuple[tuple[str, str], ...] = (),
+    settings: ClusterSettings | None = None,
+    version: int = FIRST_VERSION,
 ) -> list[CatalogRow]:
     """Return the catalog rows of a new cluster: node 1, holding replica 1 of group 1, which covers all keys."""
     descriptor = RangeDescriptor(1, MIN_KEY, MAX_KEY, 1, 0, (ReplicaDescriptor(1, 1, True),))
@@ -200,6 +228,8 @@ def bootstrap_rows(
         (_UPPER_BOUND_KEY, EMPTY_SUFFIX, (1).to_bytes(8)),
         (_SETTINGS_KEY, EMPTY_SUFFIX, _encode_settings(settings or NEW_CLUSTER_SETTINGS)),
     ]
+    if version != FIRST_VERSION:
+        rows.append((_VERSION_KEY, EMPTY_SUFFIX, encode_plain((version, version, False))))
     return sorted(rows)
 
 

@@ -7,5 +7,6 @@
 - `merge`: starting and ending merges.
 - `access`: users, their roles, and the requests that read and change them.
 - `backup`: the marker of an unfinished restore, and the oracle's samples.
+- `upgrade`: the cluster version, and the versions that nodes support.
 - `config`: limits, timeouts and scheduling thresholds.
 """

@@ -16,6 +16,7 @@ from argosy.ranges.placement.protocol.requests import (
     PdService,
     require_count,
 )
+from argosy.ranges.placement.protocol.upgrade import UpgradeStatus
 
 
 class ListNodes(PdQuery, Message, frozen=True, tag=Tag.LIST_NODES):
@@ -135,6 +136,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `broken_links`: the pairs of running nodes that cannot connect to each other, the smaller id first.
     - `hot_spots`: the overloaded ranges that no split can relieve. They do not make the cluster unhealthy.
     - `restore_marker`: identifies a restore that has begun and not finished, or is empty.
+    - `upgrade`: the cluster version, and the versions of the nodes. Mixed versions do not make the cluster unhealthy.
     """
 
     healthy: bool
@@ -159,3 +161,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     broken_links: tuple[tuple[int, int], ...] = ()
     hot_spots: tuple[HotSpot, ...] = ()
     restore_marker: bytes = b""
+    upgrade: UpgradeStatus = UpgradeStatus()

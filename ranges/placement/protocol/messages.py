@@ -6,6 +6,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import FIRST_VERSION, VersionRange
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.placement.protocol.config import (
     JOIN_TOKEN_BYTES,
@@ -23,6 +24,7 @@ from argosy.ranges.placement.protocol.requests import (
     require_labels,
     require_non_negative,
 )
+from argosy.ranges.placement.protocol.upgrade import FIRST_NODE_VERSIONS, NodeVersions
 
 NODE_STATES = ("up", "draining", "leaving", "removed")
 
@@ -75,25 +77,31 @@ class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
 
 
 class JoinCluster(PdCommand, Message, frozen=True, tag=Tag.JOIN_CLUSTER):
-    """A command that adds a node to the cluster. Retries with the same `token` get the same node id."""
+    """A command that adds a node to the cluster. Retries with the same `token` get the same node id.
+
+    `supported` has the cluster versions of the node's release. The reply is `JoinResponse` or `Refused`.
+    """
 
     token: bytes
     address: str
     labels: tuple[tuple[str, str], ...] = ()
+    supported: VersionRange = VersionRange(FIRST_VERSION, FIRST_VERSION)
 
     def check(self) -> None:
-        """Raise ValueError if the token, address or labels are invalid."""
+        """Raise ValueError if the token, address, labels or versions are invalid."""
+        require(self.supported.is_valid(), "the supported cluster versions are out of order or out of range")
         require(len(self.token) == JOIN_TOKEN_BYTES, f"a join token must be {JOIN_TOKEN_BYTES} bytes long")
         require_address(self.address)
         require_labels(self.labels)
 
 
 class JoinResponse(Message, frozen=True, tag=Tag.JOIN_RESPONSE):
-    """The cluster id, the new node's id, and the placement driver's nodes with their addresses."""
+    """The cluster id, the new node's id, the placement driver's nodes with their addresses, and the cluster version."""
 
     cluster: bytes
     node: int
     pd_nodes: tuple[tuple[int, str], ...]
+    cluster_version: int = FIRST_VERSION
 
 
 class RangeReport(Message, frozen=True, tag=Tag.RANGE_REPORT):
@@ -131,6 +139,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     - `unreachable`: the nodes to which it has had no connection for `BROKEN_LINK_SECONDS`.
     - `busy_percent`, `minor_work`: how busy its event loop is, and the work of the ranges that it leads and that are
       not warm.
+    - `versions`: the cluster versions that it supports and has promised.
     """
 
     node: int
@@ -151,10 +160,12 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     unreachable: tuple[int, ...] = ()
     busy_percent: int = 0
     minor_work: int = 0
+    versions: NodeVersions = FIRST_NODE_VERSIONS
 
     def check(self) -> None:
         """Raise ValueError if a field exceeds its limit."""
         require_non_negative(self.node, self.incarnation, self.busy_percent, self.minor_work)
+        self.versions.check()
         require_address(self.address)
         require_labels(self.labels)
         require(
@@ -178,7 +189,8 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
 
     `addresses` is the whole list if the node's copy is outdated, and otherwise empty. `pd_nodes` lists the placement
     driver's nodes. `drops` lists the node's replicas that the catalog confirms as removed. `suspect_nodes` lists the
-    silent nodes with the duration of their silence.
+    silent nodes with the duration of their silence. `target_version` is the version to which `cluster_version` is
+    rising, or else the same.
     """
 
     pd_term: int
@@ -187,6 +199,8 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     pd_nodes: tuple[tuple[int, str], ...]
     drops: tuple[DropReplica, ...]
     suspect_nodes: tuple[tuple[int, int], ...] = ()  # (node, milliseconds)
+    cluster_version: int = FIRST_VERSION
+    target_version: int = FIRST_VERSION
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

@@ -114,7 +114,7 @@ def test_field_of_wrong_type_is_rejected(position: int, wrong: object) -> None:
 
 
 def test_wrong_field_count_is_rejected() -> None:
-    for values in ((1,), (1, "", 2), (1, "", None)):
+    for values in ((1,), (1, "", 2), (1, "", None, 2)):
         with pytest.raises(Malformed):
             decode(encode_fields(Leaf, *values))
 
@@ -241,7 +241,7 @@ def test_huge_declared_length_in_message_is_not_allocated(header: bytes) -> None
     assert peak < 1 << 20
 
 
-@pytest.mark.parametrize("body", [encode(each) for each in ((59_999, 1), (), 5, (b"x",), (True, 1))] + [b"\xff"])
+@pytest.mark.parametrize("body", [encode(each) for each in ((), 5, (b"x",), (True, 1))] + [b"\xff"])
 def test_non_message_is_rejected_even_by_trusted_decode(body: bytes) -> None:
     for decoder in (decode, decode_trusted):
         with pytest.raises(Malformed, match="as a message of this version"):

@@ -1,11 +1,18 @@
 """Tests that the tag table and the message classes agree."""
 
+import json
 import re
+from pathlib import Path
+
+import msgspec
 
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from tests.compat.message_formats import message_classes
 
 TABLE = {name: number for name, number in vars(Tag).items() if name.isupper()}
+# The number of fields of each tag that needs no declaration, because it predates cluster versions. Never add to it.
+UNDECLARED = dict(json.loads((Path(__file__).parent / "undeclared_tags.json").read_text()))
 
 
 def test_tags_are_unique():
@@ -18,3 +25,19 @@ def test_each_message_class_uses_tag_of_same_name():
         for cls in message_classes()
     }
     assert tags == TABLE
+
+
+def test_new_message_declares_its_cluster_version():
+    """Declare `since: ClassVar[int] = N` in the class itself. docs/contributing.md says how to choose N."""
+    new = [cls for cls in message_classes() if cls.__struct_config__.tag not in UNDECLARED]
+    assert [cls.__name__ for cls in new if "since" not in vars(cls)] == []
+    assert [cls.__name__ for cls in new if type(cls.since) is int and cls.since > CLUSTER_VERSIONS.highest] == []
+
+
+def test_new_field_has_an_empty_default():
+    """The previous release accepts a field that it does not know only while that is empty."""
+    for cls in message_classes():
+        fields = msgspec.structs.fields(cls)
+        for field in fields[UNDECLARED.get(cls.__struct_config__.tag, len(fields)) :]:
+            assert field.default in (None, 0, "", b"", ()), f"{cls.__name__}.{field.name}"
+            assert type(field.default) is not float, f"{cls.__name__}.{field.name} must default to None"

@@ -63,6 +63,7 @@ CLIENT_REQUESTS = {
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("PollWatches", "FindLeader"),
     *("GetAccessRules", "SetAccessRules"),
+    *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
@@ -97,7 +98,7 @@ NODE_REQUESTS = {
         "RaiseSafePoint",
         "CollectGarbage",
     ),
-    *("DiskReport", "FindGarbage", "GetDigest", "ReportComparison"),
+    *("DiskReport", "FindGarbage", "GetDigest", "ReportComparison", "PutNodeVersions"),
 }
 JOIN = JoinCluster(bytes(16), "127.0.0.1:1")
 

@@ -17,7 +17,7 @@ from argosy.txn.protocol.errors import (
     BadType,
     NotACounter,
     OutcomeUnknown,
-    PermissionDenied,
+    RequestRejected,
     Unavailable,
     VersionMismatch,
 )
@@ -106,7 +106,7 @@ class AutocommitWriter:
             try:
                 try:
                     reply = yield from self._send_with_one_id(message, result, deadline, timeout)
-                except PermissionDenied as denial:
+                except RequestRejected as denial:
                     raise denial_error(denial, result.ambiguous > 0) from None
             except OutcomeUnknown as error:
                 error.ticket = Ticket(router.cluster, message.txn_id, message.key, message.created_ts).pack()
@@ -155,7 +155,7 @@ class AutocommitWriter:
             return Committed(commit_ts)
         try:
             reply = (yield from self._router.call(message.key, ReadRequest((message.key,), commit_ts), timeout)).reply
-        except PermissionDenied:
+        except RequestRejected:
             return None
         return Added(commit_ts, int(reply.values[0] or 0)) if type(reply) is ReadResponse else None
 

@@ -13,12 +13,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send, Sleep
-from argosy.node.protocol.access import Denied
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, Refused
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
-from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
+from argosy.ranges.routing.router import MOVED, REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.commit_request import (
     CHUNK_BYTES_MAX,
@@ -40,7 +39,7 @@ from argosy.txn.protocol.errors import (
     SNAPSHOT_TOO_OLD_MESSAGE,
     Aborted,
     OutcomeUnknown,
-    PermissionDenied,
+    RequestRejected,
     Unavailable,
 )
 from argosy.txn.protocol.replies import (
@@ -164,7 +163,7 @@ class TxnCommitter:
             ):
                 try:
                     txn_id, commit_ts = yield from self._commit_one_phase(commit_set, txn_id, deadline, result)
-                except PermissionDenied as denial:
+                except RequestRejected as denial:
                     raise denial_error(denial, result.ambiguous > 0) from None
             if not commit_ts:
                 commit_ts = yield from self._commit_two_phase(commit_set, txn_id, deadline)
@@ -380,7 +379,7 @@ class TxnCommitter:
         """Send the chunks that precede the commit request. Returns Done, or the first other reply."""
         for index, (reads, spans, writes) in enumerate(chunks):
             reply = yield Send(node, 0, 0, CommitChunk(txn_id, index, reads, spans, writes), RPC_TIMEOUT_SECONDS_MAX)
-            if type(reply) is Denied:
+            if type(reply) in REJECTIONS:
                 raise reply.error()
             if type(reply) is not Done:
                 return reply
@@ -396,7 +395,7 @@ class TxnCommitter:
             raise _abort_error(reply)
         if type(reply) is DiskFull:
             raise Unavailable(f"{reply.reason}; nothing was written")
-        if type(reply) is Denied:
+        if type(reply) in REJECTIONS:
             raise reply.error()
         # A coordinator gets this long only if it has answered the probe. It may then be waiting for an intent.
         ask_coordinator = commit_set.find_conflict and liveness_timeout == OPERATION_TIMEOUT_SECONDS
@@ -406,7 +405,7 @@ class TxnCommitter:
             status = yield from self._resolver.finalize_txn(
                 commit_set.writes[0][0], txn_id, commit_set.start_ts, liveness_timeout, remaining
             )
-        except PermissionDenied as denial:
+        except RequestRejected as denial:
             raise denial_error(denial, True) from None
         if status is None:
             raise OutcomeUnknown(
@@ -517,8 +516,8 @@ def write_error(result: SendResult, contended: bool, conflict_key: bytes | None)
     return Unavailable(f"the range's leader did not respond in time and nothing was written; {QUORUM_HINT}")
 
 
-def denial_error(denial: PermissionDenied, is_ambiguous: bool) -> Exception:
-    """Return the error for a write whose user was refused. An earlier, unanswered attempt may have been permitted."""
+def denial_error(denial: RequestRejected, is_ambiguous: bool) -> Exception:
+    """Return the error for a write that was rejected. An earlier, unanswered attempt may have been accepted."""
     if not is_ambiguous:
         return denial
     return OutcomeUnknown(f"write outcome unknown: an attempt got no response, and then: {denial}; {_CHECK_HINT}")

@@ -6,11 +6,10 @@
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send
-from argosy.node.protocol.access import Denied
 from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
-from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.ranges.routing.router import REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.protocol.replies import (
     BelowSafePoint,
     ComputeResponse,
@@ -55,7 +54,7 @@ class ReplicaSelector:
             )
             if isinstance(reply, ANSWERS):
                 return SendResult(reply, 0, descriptor.range_version)
-            if type(reply) is Denied:
+            if type(reply) in REJECTIONS:
                 raise reply.error()
             if isinstance(reply, UNAVAILABLE_REPLIES):
                 self._avoided_until[descriptor.group_id] = router.now() + AVOID_SECONDS

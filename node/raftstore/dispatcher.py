@@ -156,7 +156,7 @@ class Dispatcher(DispatchQueues):
     def dispatch(self, request: Request) -> None:
         """Run a service, add a command to its group's batch, or pass a request to its replica.
 
-        Every request passes here before it is proposed, so this is where one that is too new is refused (rule U1).
+        Every request passes here before it is proposed, so this is where one that is too new is refused (rule UP1).
         """
         message = request.message
         kind = message.kind

@@ -24,7 +24,7 @@ from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
 FORMAT_VERSION = 6
 FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
 # The format of each supported cluster version whose format is not FORMAT_VERSION. A directory keeps it until its node
-# promises a later version, so that the previous release can still open it (rule U5).
+# promises a later version, so that the previous release can still open it (rule UP5).
 EARLIER_FORMATS: dict[int, int] = {}
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16
@@ -351,7 +351,7 @@ def _format_of(cluster_version: int) -> int:
 
 
 def _check_release(path: Path, identity: StoredIdentity) -> None:
-    """Raise `DirectoryError` if this release must not run the node (rule U3)."""
+    """Raise `DirectoryError` if this release must not run the node (rule UP3)."""
     reason = incompatibility(CLUSTER_VERSIONS, identity.cluster_version, identity.promised_version)
     if identity.cluster and reason:
         raise DirectoryError(f"cannot open {path}: {reason}")

@@ -40,7 +40,15 @@ KEYS = {
     b"\x40app/k": (READERS, WRITERS),
     SYSTEM_SPACE + b"app/k": (ADMINS, ADMINS),
 }
-FOR_ANY_USER = {"GetTimestamps", "GetStaleTimestamp", "GetRoutes", "FindLeader", "PollWatches", "GetConflictKey"}
+FOR_ANY_USER = {
+    "GetClusterVersion",
+    "GetTimestamps",
+    "GetStaleTimestamp",
+    "GetRoutes",
+    "FindLeader",
+    "PollWatches",
+    "GetConflictKey",
+}
 
 
 def make(name, *fields):

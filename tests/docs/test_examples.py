@@ -103,7 +103,7 @@ def test_the_commands_and_options_exist():
             command = command.commands[words.pop(0)]
         command = getattr(command, "default_command", command)
         if command.name != "bench":  # It passes its arguments on to another program.
-            known = {"--help", *(option for parameter in command.params for option in parameter.opts)}
+            known = {"--help", *(option for each in command.params for option in (*each.opts, *each.secondary_opts))}
             own_words = words[: words.index("--")] if "--" in words else words
             unknown = {word for word in own_words if word.startswith("-")} - known
             assert not unknown, f"{page}: {command.name} has no option {unknown}"

@@ -107,7 +107,6 @@ def build_store(
     is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns
     the total time for which the node's driver has been busy. `versions` holds the node's stored cluster version.
     """
-    store: Store
     router = _node_router(identity, pd_members, rng, lambda: store.now)
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)

@@ -161,6 +161,17 @@ def test_unsupported_format_version_is_rejected(
     open_data_dir(path).close()
 
 
+def test_promise_keeps_an_older_release_out_even_if_the_format_is_the_same(path: Path) -> None:
+    create_data_dir(path, IDENTITY)
+    directory = open_data_dir(path)
+    assert directory.save_versions(1, data_dir.CLUSTER_VERSIONS.highest + 1)
+    directory.close()
+    before = (path / "identity").read_bytes()
+    with pytest.raises(DirectoryError, match="can no longer be rolled back"):
+        open_data_dir(path)
+    assert (path / "identity").read_bytes() == before
+
+
 @pytest.mark.parametrize(
     ("damage", "message"),
     [

@@ -9,5 +9,6 @@ gateway.
     access/    password logins, and operations with the rights of a user
     base/      what every protocol gets: the configuration, the connection to the cluster, and an HTTP server
 
-To add a protocol, write a package with `async def serve(gateway, listener)`, and list it in `process/protocols.py`.
+To add a protocol, write a package with `async def serve(gateway, listener)`, and list it in
+`argosy/gateway/process/protocols.py`.
 """

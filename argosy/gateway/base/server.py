@@ -75,12 +75,16 @@ class _TimedStream(trio.abc.Stream):
 
 
 def _hypercorn_config() -> Config:
-    config = Config()
-    config.errorlog, config.include_server_header = _log, False
-    config.h11_max_incomplete_size = config.h2_max_header_list_size = HEADER_BYTES_MAX
-    config.h2_max_concurrent_streams = STREAMS_MAX
-    config.ssl_handshake_timeout = config.keep_alive_timeout = config.read_timeout = IDLE_SECONDS
-    return config
+    return Config.from_mapping(
+        errorlog=_log,
+        include_server_header=False,
+        h11_max_incomplete_size=HEADER_BYTES_MAX,
+        h2_max_header_list_size=HEADER_BYTES_MAX,
+        h2_max_concurrent_streams=STREAMS_MAX,
+        ssl_handshake_timeout=IDLE_SECONDS,
+        keep_alive_timeout=IDLE_SECONDS,
+        read_timeout=IDLE_SECONDS,
+    )
 
 
 async def serve_application(gateway: Gateway, listener: socket.socket, application: Application) -> None:

@@ -5,6 +5,7 @@ import socket
 import pytest
 import trio
 from click.testing import CliRunner
+from trio.testing import wait_all_tasks_blocked
 
 from argosy.cli import main
 from argosy.gateway.base import server
@@ -116,19 +117,20 @@ async def test_client_that_does_not_read_is_dropped(connect, monkeypatch):
             await trio.lowlevel.checkpoint()
 
 
-async def test_concurrent_callers_share_one_query(autojump_clock):
+async def test_concurrent_callers_share_one_query(mock_clock):
     calls = []
 
     async def query():
         calls.append(None)
-        await trio.sleep(2)
+        await wait_all_tasks_blocked()
+        mock_clock.jump(2)
 
     shared = SharedQuery(query, 0.05)
     async with trio.open_nursery() as nursery:
         for _ in range(50):
             nursery.start_soon(shared.get)
     assert len(calls) == 1
-    await trio.sleep(0.06)
+    mock_clock.jump(0.06)
     await shared.get()
     assert len(calls) == 2
 

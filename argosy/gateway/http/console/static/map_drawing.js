@@ -9,7 +9,7 @@ import { condition } from "./ranges.js";
 export const CHANGE_MILLISECONDS = 8000;
 export const GROWTH_MILLISECONDS = 500;
 const COLUMN_PIXELS_MIN = 5;
-const LOAD_SCALE_MIN = 200; // In requests per second. The busiest range of a nearly idle cluster should not look hot.
+const LOAD_SCALE_MIN = 100; // In requests per second. The busiest range of a nearly idle cluster should not look hot.
 const LOAD_TOP = 20;
 const MARKS_HEIGHT = 16;
 

@@ -188,6 +188,9 @@ class EventLoop:
             raise NodeError(self.stop_reason)
         try:
             return self._step(poll(), self.clock.now())
+        except UnknownMessage as error:  # A log entry of a later release is no bug, so the node stops in order.
+            self.stop_reason = str(error)
+            return True
         except BaseException as error:
             self._record_failure(error)
             raise
@@ -195,7 +198,7 @@ class EventLoop:
     def _record_failure(self, error: BaseException) -> None:
         reason = (
             str(error)
-            if isinstance(error, (CorruptionError, UnknownMessage))
+            if isinstance(error, CorruptionError)
             else f"the node stopped after an unexpected error: {error!r}"
         )
         self.stop_reason = self.stop_reason or reason

@@ -16,6 +16,7 @@ import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.cli import main
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
+from argosy.ranges.placement.protocol.upgrade import HoldUpgrade
 from tests.live import next_release
 from tests.mutants.mutant import ROOT
 
@@ -32,6 +33,11 @@ with argosy.connect(sys.argv[1]) as db, admin_client(sys.argv[1]) as request:
     except argosy.ClusterTooOld as error:
         print(db.cluster_version(), error)
 """
+
+
+@pytest.fixture(scope="module")
+def new(tmp_path_factory):
+    return next_release.build(tmp_path_factory.mktemp("next"))
 
 
 def from_source(source):
@@ -123,8 +129,7 @@ def transfers(db):
         running.result()
 
 
-def test_rolling_upgrade_with_a_rollback(tmp_path):
-    new = next_release.build(tmp_path / "next")
+def test_rolling_upgrade_with_a_rollback(tmp_path, new):
     with MixedCluster(str(tmp_path)) as cluster:
         cluster.start(3)
         cluster.cli("split", "m")
@@ -166,8 +171,7 @@ def test_rolling_upgrade_with_a_rollback(tmp_path):
                 argosy.restore(tmp_path / "backup", tmp_path / "restored")
 
 
-def test_embedded_directory_rises_when_the_next_release_opens_it(tmp_path):
-    new = next_release.build(tmp_path / "next")
+def test_embedded_directory_rises_when_the_next_release_opens_it(tmp_path, new):
     with argosy.open(tmp_path / "old") as db:
         assert db.cluster_version() == 1
     program = """
@@ -182,3 +186,26 @@ with argosy.open(sys.argv[1]) as old, argosy.open(sys.argv[2]) as fresh:
     for name in ("old", "fresh"):
         with pytest.raises(argosy.DirectoryError, match="cannot be rolled back"):
             argosy.open(tmp_path / name).__enter__()
+
+
+def test_node_stops_at_a_log_entry_of_the_next_release_and_that_release_continues(tmp_path, new):
+    """The gate normally prevents this, so the program opens it by force, and dies with the entry only in the log."""
+    program = """
+import os, sys, argosy
+from argosy.node.protocol.versions import VersionGate
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
+from argosy.ranges.placement.protocol.messages import SetSplitLoad
+VersionGate.refusal = lambda self, message: None
+with argosy.open(sys.argv[1]) as db:
+    request = lambda message: db.runner.run(db._core.router.call_pd(message, 60.0))
+    print(request(GetClusterStatus()).settings.split_load, flush=True)
+    request(SetSplitLoad(77))
+    os._exit(0)
+"""
+    with argosy.open(tmp_path) as db:
+        db.runner.run(db._core.router.call_pd(HoldUpgrade(), 60.0))
+    assert run_python(new, "-c", program, tmp_path).stdout == "0\n"
+    result = run_python(ROOT, "-m", "argosy.cli", "start", "--data", tmp_path, "--listen", "127.0.0.1:0")
+    assert result.returncode == 1 and "Traceback" not in result.stderr
+    assert "a Raft log holds a command of a later release of Argosy (unknown tag 9441)" in result.stderr
+    assert run_python(new, "-c", program, tmp_path).stdout == "77\n"

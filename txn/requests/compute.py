@@ -5,7 +5,7 @@ stays small, the request parks after a slice and continues in a later step, so o
 """
 
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
@@ -16,11 +16,13 @@ from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation.values import ValueScan, scan_values
 from argosy.txn.protocol.config import COMPUTE_SECONDS_MAX, COMPUTE_SLICES_MAX, PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import PROGRAM_LOADERS, Declined, ProgramRun
 from argosy.txn.protocol.replies import BelowSafePoint, ComputeResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_spans, require
+
+if TYPE_CHECKING:
+    from argosy.txn.evaluation.values import ValueScan
 
 _NEXT_STEP = Wait("next slice", None, 0.0)
 
@@ -128,8 +130,10 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
             raise Declined("this key space has no programs")
         return _Progress(load(self.program, self.arguments), self.read_ts or request.ts, self.start)
 
-    def _scan(self, machine: RangeStateMachine, request: Request, progress: _Progress) -> tuple[ValueScan, bytes]:
+    def _scan(self, machine: RangeStateMachine, request: Request, progress: _Progress) -> tuple["ValueScan", bytes]:
         """Scan the next slice, and return it with the end of the part that it covers."""
+        from argosy.txn.evaluation.values import scan_values  # It loads LMDB, which a client does not need.
+
         run, last = progress.run, min(self.end, machine.end)
         rows_max = min(run.rows_max, SCAN_ROWS_MAX)
         limit, bytes_max = min(self.limit or rows_max, rows_max), min(run.bytes_max, SCAN_BYTES_MAX)
@@ -150,7 +154,9 @@ class ComputeRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.COM
         return ComputeResponse(self.read_ts or request.ts, None, 0, self.start, str(error))
 
 
-def _check_writes(machine: RangeStateMachine, scan: ValueScan, first: bytes, last: bytes, read_ts: int) -> Wait | None:
+def _check_writes(
+    machine: RangeStateMachine, scan: "ValueScan", first: bytes, last: bytes, read_ts: int
+) -> Wait | None:
     """Apply rules R1 to R3 to a slice. Returns the wait that they require, if any."""
     leader_state = machine.active_leader_state
     blocked = leader_state.first_blocked_key(first, last, read_ts)
@@ -160,7 +166,7 @@ def _check_writes(machine: RangeStateMachine, scan: ValueScan, first: bytes, las
     return None if scan.intent is None else machine.wait_for_intent(scan.intent)
 
 
-def _advance(progress: _Progress, scan: ValueScan, covered_end: bytes) -> None:
+def _advance(progress: _Progress, scan: "ValueScan", covered_end: bytes) -> None:
     progress.run.add(scan.values)
     progress.position = covered_end
     progress.slices += 1

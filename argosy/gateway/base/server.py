@@ -39,7 +39,7 @@ class ServerCertificate:
 
     def _load(self) -> ssl.SSLContext:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-        context.load_cert_chain(*self._paths)
+        context.load_cert_chain(self._paths[0], self._paths[1])
         context.set_alpn_protocols(self._protocols)
         return context
 

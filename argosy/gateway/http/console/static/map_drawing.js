@@ -11,6 +11,7 @@ export const GROWTH_MILLISECONDS = 500;
 const COLUMN_PIXELS_MIN = 5;
 const LOAD_SCALE_MIN = 100; // In requests per second. The busiest range of a nearly idle cluster should not look hot.
 const LOAD_TOP = 20;
+const MARK_PIXELS_MIN = 10; // Closer marks would hide the map, so only the newest is drawn.
 const MARKS_HEIGHT = 16;
 
 export function drawMap(canvas, view, now) {
@@ -125,13 +126,15 @@ function drawLabels({ context, theme, width, rows, bottom, loadMax }, columns) {
 function drawChanges({ context, theme, view, rows, x, top, bottom, width }, now) {
   context.font = "bold 11px system-ui, sans-serif";
   context.lineJoin = "round";
-  const labelled = [];
+  const [marked, labelled] = [[], []];
   for (const { id, kind, from, to, at } of view.changes.toReversed()) {
     const range = view.byId.get(id);
     if (!range || range.index < view.first - 1 || range.index > view.first + view.count) continue;
     context.globalAlpha = Math.max(0, Math.min(1, 3 * (1 - (now - at) / CHANGE_MILLISECONDS)));
     const isArrow = rows.has(to);
     const left = kind === "split" ? x(range.index) - 1 : x(range.index + 0.5);
+    if (marked.some((other) => Math.abs(other - left) < MARK_PIXELS_MIN)) continue;
+    marked.push(left);
     const start = isArrow ? (rows.get(from) ?? top) : top - MARKS_HEIGHT;
     const direction = isArrow ? Math.sign(rows.get(to) - start) : 1;
     const target = isArrow ? rows.get(to) - 9 * direction : bottom; // An arrow ends before the id of a leader.

@@ -21,6 +21,7 @@ SQLSTATE_NAMES = {
     "2201F": "invalid argument for power",
     "22023": "invalid parameter value",
     "22P02": "invalid text representation",
+    "22P04": "bad copy format",
     "23502": "not-null violation",
     "23503": "foreign key violation",
     "23505": "unique violation",
@@ -103,6 +104,11 @@ UNSUPPORTED_HINTS = {
         for word in ("UPDATE", "DELETE")
     },
     "FROM_UNIXTIME()": "use TO_TIMESTAMP(x)",
+    "COPY": "COPY runs in argosy sql; from a program, use executemany",
+    **{
+        f"CREATE {kind}": "Argosy runs no stored code; to load the rest of a script, run it with --keep-going"
+        for kind in ("TRIGGER", "TEMP TRIGGER", "FUNCTION", "PROCEDURE", "AGGREGATE", "RULE")
+    },
     "QUERY": "use EXPLAIN SELECT …",
 }
 UNKNOWN_TABLE_HINT = "list the tables with SHOW TABLES; a name with upper-case letters needs double quotes"

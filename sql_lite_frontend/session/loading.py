@@ -103,6 +103,22 @@ def may_create_storage(statement: Any) -> bool:
     return deletes_all_rows(statement) or not isinstance(statement, ast.Insert | ast.Update | ast.Delete | ast.Explain)
 
 
+def prepare_load(name: str, engine: EngineResources, state: TransactionState) -> Coro[bool]:
+    """Give a table unpublished storage if it is empty, and return whether it has such storage now."""
+    schema = yield from engine.schemas.current(state.transaction)
+    table, loading = (yield from schema.table(state.transaction, name)), as_loading(state.transaction)
+    if table is None:
+        return False
+    if loading is not None and loading.is_unpublished(table.prefix):
+        return True
+    # The scan is in the read set, so a row that another client inserts meanwhile fails the commit and is not lost.
+    if (yield from state.transaction.scan(table.prefix, prefix_end(table.prefix), 1)):
+        return False
+    context = schema_context(state, engine)
+    yield from state.atomically(empty_table(context, table))
+    return True
+
+
 def deletes_all_rows(statement: Any) -> bool:
     """Return whether the statement is a DELETE that could replace its table's storage."""
     return isinstance(statement, ast.Delete) and statement == ast.Delete(statement.table, None)

@@ -18,7 +18,7 @@ from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionS
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
 from argosy.sql.session.executemany import batch_parameters, group_parameters
-from argosy.sql.session.loading import delete_all_rows, deletes_all_rows, may_create_storage, reclaim, run_alone
+from argosy.sql.session.loading import delete_all_rows, deletes_all_rows, may_create_storage, prepare_load, reclaim, run_alone
 from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batch_groups, execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
@@ -144,6 +144,11 @@ class Session:
         except SqlError as error:
             raise error.with_text(text) from None
         return translate_errors(self._run_in_transaction(body), text)
+
+    def prepare_load(self, table: str) -> Coro[bool]:
+        """Let the open transaction insert any number of rows into a table, if that is empty. Returns whether it can."""
+        assert self.state is not None, "a load needs an open transaction"
+        return translate_errors(self._run_in_transaction(partial(prepare_load, table, self._engine)))
 
     def _is_loading(self, statement: Any) -> bool:
         """Return whether the statement is an INSERT in a transaction that may have created or emptied its table."""

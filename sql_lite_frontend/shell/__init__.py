@@ -10,7 +10,8 @@
     cancellation.py   Ctrl-C handling
     catalog_cache.py  cached table descriptors
     dump/             `.dump`; imports none of the modules above
-    psql_copy/        `\\copy`; imports none of the modules above
+    foreign_dumps/    the parts of PostgreSQL's and SQLite's dumps that are not run as written
+    psql_copy/        `\\copy` and COPY; imports none of the modules above
     transfer/         `.import` and `.export`; imports none of the modules above
     console/          text input and output; imports nothing else from the shell
 

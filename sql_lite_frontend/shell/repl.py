@@ -6,9 +6,11 @@ the input, and Ctrl-D on an empty line exits.
 
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from argosy.sql.base.errors import SqlError
 from argosy.sql.shell.console.splitter import Statement, is_complete, read_lines, split_statements, unfinished_before
 from argosy.sql.shell.shell import Shell
 
@@ -76,7 +78,17 @@ def _run_statements(shell: Shell, batch: Sequence[Statement]) -> None:
 
 def split_input(text: str) -> Sequence[Statement]:
     """Split typed or pasted text into statements and commands. The last statement needs no terminator."""
-    return list(split_statements(read_lines(_resolve_alias(text) or text)))
+    return list(map(_with_stored_rows, split_statements(read_lines(_resolve_alias(text) or text))))
+
+
+def _with_stored_rows(statement: Statement) -> Statement:
+    """Read the rows of a COPY now, since the statements run only after all of them have been split."""
+    if statement.data is None:
+        return statement
+    try:
+        return replace(statement, data=statement.data._replace(pieces=list(statement.data.pieces)))
+    except SqlError as error:
+        return Statement("", statement.line, error)
 
 
 def _resolve_alias(text: str) -> str:

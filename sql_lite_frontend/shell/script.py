@@ -1,8 +1,15 @@
 """Execution of scripts from a file, a pipe or a command-line option."""
 
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from io import TextIOWrapper, UnsupportedOperation
 from typing import TYPE_CHECKING, TextIO
 
-from argosy.sql.shell.console.splitter import read_lines, split_statements
+from argosy.sql.shell.console.splitter import COPY_END, CopyData, read_lines, split_statements
+from argosy.sql.shell.foreign_dumps.adapter import DumpAdapter
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
@@ -14,8 +21,13 @@ def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_goin
     A stream must have been opened with `newline=""`. The script stops at the first failure unless `keep_going` is set,
     and always stops after Ctrl-C. `source` names the script in error messages.
     """
-    succeeded = True
-    for statement in split_statements(read_lines(script)):
+    succeeded, adapter = True, DumpAdapter(partial(_notify, shell))
+    for written in split_statements(_read(script, adapter)):
+        statement = adapter.adapt(written)
+        if statement is None:
+            continue
+        if statement.data is not None and _has_no_rows(script):  # as in `-c "COPY t FROM STDIN" < rows`
+            statement = replace(statement, data=CopyData(_standard_input(adapter), 1))
         if not shell.try_execute(statement, source):
             succeeded = False
             if not keep_going or shell.canceller.interrupts:
@@ -23,3 +35,31 @@ def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_goin
         if shell.quit_requested:
             break
     return succeeded
+
+
+def _read(script: TextIO | str, adapter: DumpAdapter) -> Iterator[str]:
+    if not isinstance(script, TextIOWrapper):
+        return read_lines(script)
+    with suppress(UnsupportedOperation):  # It has been read before.
+        script.reconfigure(errors="surrogateescape")
+    return adapter.decode(read_lines(script))
+
+
+def _has_no_rows(script: TextIO | str) -> bool:
+    return isinstance(script, str) and "\n" not in script.strip() and not sys.stdin.isatty()
+
+
+def _standard_input(adapter: DumpAdapter) -> Iterator[str]:
+    if isinstance(sys.stdin, TextIOWrapper):
+        with suppress(UnsupportedOperation):
+            sys.stdin.reconfigure(encoding="utf-8-sig", newline="")
+    for line in _read(sys.stdin, adapter):
+        if line.rstrip("\r\n") == COPY_END:
+            return
+        yield line
+
+
+def _notify(shell: "Shell", notice: str) -> None:
+    if notice not in shell.notices:
+        shell.notices.add(notice)
+        shell.screen.write_error(f"NOTICE: {notice}\n")

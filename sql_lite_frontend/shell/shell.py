@@ -12,6 +12,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
+from argosy.sql.parser.parser import strip_comments
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell import meta_commands
@@ -21,11 +22,13 @@ from argosy.sql.shell.console.errors import ShellError, format_error
 from argosy.sql.shell.console.formats import FORMATTERS, Rows, format_row_count
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.progress import lazy_progress
-from argosy.sql.shell.console.splitter import Statement, is_command
+from argosy.sql.shell.console.splitter import Statement, content_start, is_command
+from argosy.sql.shell.psql_copy.command import copy_rows
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
 
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # On a terminal, these formats are followed by a row count.
+COPY_KEYWORD = re.compile(r"(?:\\copy|(?i:COPY))\b")
 CANCELLED_STATES = ("57014", "40003")
 # These statements run as several transactions, so cancelling one can leave it partly done.
 CANCELLED_DDL_HINTS = {
@@ -68,6 +71,7 @@ class Shell:
         self.last_statement = ""
         self.draft: str | None = None
         self.script_depth = 0
+        self.notices: set[str] = set()  # those that were printed, since each is printed only once
         self.quit_requested = False
 
     def run(self, coroutine: Coro[Any]) -> Any:
@@ -112,7 +116,9 @@ class Shell:
             with self.canceller.catch_interrupts():
                 if statement.error is not None:
                     raise statement.error
-                if is_command(statement.text):
+                if copy := COPY_KEYWORD.match(statement.text, content_start(statement.text)):
+                    self._copy(statement, copy)
+                elif is_command(statement.text):
                     meta_commands.run_command(self, statement.text)
                 else:
                     self.last_statement = statement.text
@@ -129,6 +135,12 @@ class Shell:
             if self.timing:
                 self.screen.write_error(f"Time: {(self.clock.now() - started) * 1000:.1f} ms\n")
         return True
+
+    def _copy(self, statement: Statement, keyword: re.Match[str]) -> None:
+        is_meta = is_command(statement.text)
+        argument = statement.text[keyword.end() :]
+        argument = argument.rstrip("; \t") if is_meta else strip_comments(argument)
+        copy_rows(self.transfer_context(), argument.strip(), statement.data, is_meta)
 
     def _fail_if_cancelled(self, error: Exception) -> None:
         if isinstance(error, SqlError) and error.state in CANCELLED_STATES and self.session.transaction is not None:

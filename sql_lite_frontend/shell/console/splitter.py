@@ -7,13 +7,16 @@ translated, so a string literal keeps its bytes. The rules for quotes and commen
 Each character is scanned once, and memory is bounded by the limit on a statement. A longer statement is refused as soon
 as it passes the limit. Its remainder is still scanned, but not kept, so that no text inside its quotes is ever taken
 for a statement or a command.
+
+The rows that follow COPY ... FROM STDIN, and the statements in the body of a trigger, are never taken for statements
+either, even if the COPY or the trigger fails.
 """
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from io import StringIO
-from typing import TextIO
+from typing import NamedTuple, TextIO
 
 from argosy.sql.base.errors import SqlError, count_line_breaks
 from argosy.sql.base.lexical import BRACKETED_NAME, DOLLAR_QUOTE, ESCAPE_STRING_START
@@ -31,18 +34,36 @@ LOOKAHEAD_CHARS = 129  # A token is recognized by at most this many characters a
 # The first and last line of a dump. A script that has the first but not the last was cut short.
 DUMP_START = "-- Argosy SQL dump"
 DUMP_END = "-- End of Argosy SQL dump"
+COPY_END = "\\."
+COPY_BLOCK_CHARS = 1 << 16
+_SPACE = re.compile(r"(?:\s+|--[^\r\n]*)*+")
+_COPY_FROM_STDIN = re.compile(r"""\\?COPY(?=[\s"])(?:"[^"]*"|[^"'])*?\bFROM\s+STDIN\b""", re.IGNORECASE)
+# A trigger of SQLite or a function of PostgreSQL, up to the start of a body that has semicolons outside quotes.
+_BODY_START = re.compile(
+    r"CREATE\s+(?:(?:TEMP|TEMPORARY|OR\s+REPLACE)\s+)?(?:TRIGGER|FUNCTION|PROCEDURE)\b"
+    r"""(?:'[^']*'|"[^"]*"|[^'"$])*?\bBEGIN\s+(?:ATOMIC|INSERT|UPDATE|DELETE|SELECT|REPLACE|WITH|--|/\*)""",
+    re.IGNORECASE,
+)
+
+
+class CopyData(NamedTuple):
+    """The rows of a COPY ... FROM STDIN in pieces of text, and the number of their first line."""
+
+    pieces: Iterable[str]
+    first_line: int
 
 
 @dataclass(frozen=True, slots=True)
 class Statement:
     """A statement without its terminator, or a command, and the number of its first line.
 
-    If `error` is set, the input cannot be run and `text` is empty.
+    If `error` is set, the input cannot be run and `text` is empty. `data` must be read before the next statement is.
     """
 
     text: str
     line: int
     error: SqlError | None = None
+    data: CopyData | None = None
 
 
 class StatementSplitter:
@@ -55,11 +76,13 @@ class StatementSplitter:
       of an oversized command is.
     - `_unscanned` is the end of the last piece, which may be the start of a token.
     - `_last_char` is the last character that was fed.
+    - `_open_copies` counts the COPY statements whose rows have not ended.
+    - `_body_part` is the position in `_parts` after the last semicolon in the body of a trigger, and 0 outside one.
     """
 
     def __init__(self) -> None:
         self._parts: list[str] = []
-        self._size = self._comment_depth = 0
+        self._size = self._comment_depth = self._open_copies = self._body_part = 0
         self._open_delimiter = self._unscanned = ""
         self._last_char = "\n"
         self._has_content = self._refused = self._in_long_command = self._in_dump = False
@@ -67,8 +90,8 @@ class StatementSplitter:
 
     @property
     def is_idle(self) -> bool:
-        """Whether no statement or block comment is in progress."""
-        return not self._has_content and self._open_delimiter in ("", "-")
+        """Whether no statement, block comment or copy is in progress."""
+        return not (self._has_content or self._open_copies) and self._open_delimiter in ("", "-")
 
     @property
     def is_in_quotes_or_comment(self) -> bool:
@@ -80,6 +103,10 @@ class StatementSplitter:
         previous, self._last_char = self._last_char, line[-1:]
         if previous == "\r" and line == "\n":  # The end of a piece has separated CR from LF.
             return self._keep(line)
+        if self._open_copies:
+            self._line += line.endswith(LINE_ENDS)
+            self._open_copies -= previous in LINE_ENDS and line.rstrip("\r\n") == COPY_END
+            return []
         if self._in_long_command:
             self._line += line.endswith(LINE_ENDS)
             self._in_long_command = _is_piece(line)
@@ -110,7 +137,32 @@ class StatementSplitter:
         self._in_long_command = _is_piece(line)
         if len(line) > STATEMENT_BYTES_MAX:
             return Statement("", number, statement_too_long())
-        return Statement(line.strip(), number)
+        return self._statement(line.strip(), number)
+
+    def _statement(self, text: str, line: int) -> Statement:
+        if not _COPY_FROM_STDIN.match(text, content_start(text)):
+            return Statement(text, line)
+        self._open_copies += 1
+        return Statement(text, line, data=CopyData((), 0))
+
+    def copy_data(self, lines: Iterator[str]) -> CopyData:
+        """Return the rows of the COPY that was just returned, which are taken from `lines` as they are read."""
+        return CopyData(self._copy_pieces(lines), self._line)
+
+    def _copy_pieces(self, lines: Iterator[str]) -> Iterator[str]:
+        open_copies, block, size = self._open_copies, list[str](), 0
+        for line in lines:
+            self.feed(line)
+            if self._open_copies < open_copies:
+                yield "".join(block)
+                return
+            block.append(line)
+            size += len(line)
+            if size > COPY_BLOCK_CHARS:
+                yield "".join(block)
+                block, size = [], 0
+        hint = f"if the script is complete, put a line with {COPY_END} after the last row"
+        raise SqlError("42601", f"the script ends before the line {COPY_END} that ends the rows of COPY", hint=hint)
 
     def _track_dump(self, line: str) -> list[Statement]:
         """Note the start or end of a dump. Returns an error if a dump starts before the previous one has ended."""
@@ -142,7 +194,8 @@ class StatementSplitter:
                 break
             position, token = match.end(), match[0]
             if token in (";", "\\g"):
-                statements += self._keep(text[start:token_start]) + self._end_statement()
+                statements += self._keep(text[start:token_start])
+                statements += self._keep_semicolon() if self._is_in_body() else self._end_statement()
                 start = position
             elif token == "/*":
                 self._open_delimiter, self._comment_depth = "*", 1
@@ -171,6 +224,19 @@ class StatementSplitter:
         in_line_comment = self._open_delimiter == "-" and not text.endswith(LINE_ENDS)
         self._parts.append("--" if in_line_comment else "/* " * self._comment_depth)
         return []
+
+    def _is_in_body(self) -> bool:
+        """Return whether the semicolon after the text so far is inside the body of a trigger or a function."""
+        text = "".join(self._parts[self._body_part :])
+        start = content_start(text)
+        if self._body_part:
+            return not self._refused and text[start : start + 3].upper() != "END"
+        return _BODY_START.match(text, start) is not None
+
+    def _keep_semicolon(self) -> list[Statement]:
+        errors = self._keep(";")
+        self._body_part = len(self._parts)
+        return errors
 
     def _mark_content(self) -> None:
         if not self._has_content:
@@ -204,8 +270,21 @@ class StatementSplitter:
         text, is_runnable = "".join(self._parts).lstrip(), self._has_content and not self._refused
         self._parts.clear()
         self._has_content, self._refused, self._open_delimiter = False, False, ""
-        self._size = self._comment_depth = 0
-        return [Statement(text, self._first_line)] if is_runnable else []
+        self._size = self._comment_depth = self._body_part = 0
+        return [self._statement(text, self._first_line)] if is_runnable else []
+
+
+def content_start(text: str) -> int:
+    """Return the position after the whitespace and the comments at the start of a statement."""
+    position = 0
+    while (space := _SPACE.match(text, position)) and text.startswith("/*", position := space.end()):
+        depth = 0
+        for delimiter in COMMENT_DELIMITER.finditer(text, position):
+            depth += 1 if delimiter[0] == "/*" else -1
+            position = delimiter.end()
+            if not depth:
+                break
+    return position
 
 
 def _is_piece(line: str) -> bool:
@@ -222,10 +301,15 @@ def read_lines(script: TextIO | str) -> Iterator[str]:
 
 def split_statements(lines: Iterable[str]) -> Iterator[Statement]:
     """Yield the statements and commands in the output of `read_lines`. The last statement needs no terminator."""
-    splitter = StatementSplitter()
-    for line in lines:
-        yield from splitter.feed(line)
-    yield from splitter.flush()
+    splitter, remaining = StatementSplitter(), iter(lines)
+
+    def with_data(statements: list[Statement]) -> Iterator[Statement]:
+        for each in statements:
+            yield each if each.data is None else replace(each, data=splitter.copy_data(remaining))
+
+    for line in remaining:
+        yield from with_data(splitter.feed(line))
+    yield from with_data(splitter.flush())
 
 
 def _fed(text: str) -> StatementSplitter:

@@ -1,8 +1,10 @@
-"""The command `\\copy`, which reads and writes PostgreSQL's text and CSV formats.
+"""The command `\\copy` and the statement COPY, which read and write PostgreSQL's text and CSV formats.
 
-Unlike `.import`, it detects nothing and skips no row: the options define the file exactly, as they do in psql.
+Unlike `.import`, they detect nothing and skip no row: the options define the data exactly, as they do in psql. The
+formats themselves are in sql_lite_frontend/copying/.
 
-    command.py   `\\copy`: files, batches and progress
+    command.py   the entry point, and copies from and to files
+    inline.py    FROM STDIN, whose rows follow the statement in a script
+    target.py    the table that is filled, and batches of its rows
     syntax.py    the arguments, in the old and the new option syntax
-    formats.py   conversion between the lines of a file and SQL values
 """

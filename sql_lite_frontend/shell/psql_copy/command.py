@@ -4,35 +4,49 @@ A file may be larger than a transaction, so it cannot always be loaded atomicall
 read twice: nothing is inserted unless every row is well-formed and has valid values.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
+from argosy.sql.copying.decoder import RowDecoder
+from argosy.sql.copying.encoder import RowWriter
+from argosy.sql.copying.options import CopyOptions
 from argosy.sql.parser import ast
-from argosy.sql.session.result import translate_errors
-from argosy.sql.shell.console.arguments import find_table, quote_name
+from argosy.sql.shell.console.arguments import quote_name
 from argosy.sql.shell.console.errors import ShellError
-from argosy.sql.shell.console.formats import Rows, format_row_count
+from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import lazy_progress
-from argosy.sql.shell.psql_copy.formats import RowReader, RowWriter
-from argosy.sql.shell.psql_copy.syntax import Copy, CopyOptions, parse_copy
+from argosy.sql.shell.console.splitter import CopyData
+from argosy.sql.shell.psql_copy.inline import InlineCopy
+from argosy.sql.shell.psql_copy.syntax import Copy, parse_copy
+from argosy.sql.shell.psql_copy.target import Batch, Target, find_target, read_batches
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.shell.transfer.exporter import atomic_write
 from argosy.sql.shell.transfer.formula_guard import FormulaGuard
-from argosy.sql.storage.catalog import Column, Table, all_tables
 
-BATCH_KEYS_MAX = 10_000  # This many rows and index entries fit a transaction even with the longest keys.
-BATCH_CHARS_MAX = 8 << 20
+BLOCK_CHARS = 1 << 18
 
 
-def copy_rows(context: TransferContext, argument: str) -> None:
-    """Run `\\copy`. Raises `ShellError`, `ArgosyError` or `OSError`."""
+def copy_rows(context: TransferContext, argument: str, data: CopyData | None = None, is_command: bool = True) -> None:
+    """Run `\\copy` or COPY. `data` holds the lines that follow it. Raises `ShellError`, `ArgosyError` or `OSError`."""
     copy = parse_copy(argument)
     path = None if copy.file is None else Path(copy.file).expanduser()
+    if path is not None and not is_command:
+        raise SqlError("0A000", "COPY cannot use a file of the server", hint="use \\copy for a file on this machine")
     if path is not None and path.exists() and not path.is_file():
         raise ShellError(f"{path} is not a regular file")
-    count = _copy_from(context, copy, path) if copy.is_from and path is not None else _copy_to(context, copy, path)
+    if not copy.is_from:
+        count = _copy_to(context, copy, path)
+    elif path is not None:
+        count = _copy_from(context, copy, path)
+    elif data is None:
+        raise ShellError("FROM STDIN is not supported here, because no rows follow", "name a file in single quotes")
+    elif copy.options.encoding != "utf-8":
+        raise ShellError("the rows have the encoding of the script", "put SET client_encoding = 'NAME'; before COPY")
+    else:
+        count = InlineCopy(context, copy, data).run()
     context.screen.print_status(f"COPY: {format_row_count(count)}")
 
 
@@ -72,24 +86,17 @@ def _copy_to(context: TransferContext, copy: Copy, path: Path | None) -> int:
 
 def _copy_from(context: TransferContext, copy: Copy, path: Path) -> int:
     """Check the whole file, and then insert its rows. Each batch is a transaction, unless one is already open."""
-    session = context.session
-    tables = context.run(translate_errors(all_tables(session.transaction or context.engine.database.begin())))
-    table = find_table({each.name: each for each in tables}, copy.table)
-    columns = _target_columns(table, copy.columns)
-    names = ", ".join(quote_name(each.name) for each in columns)
-    placeholders = ", ".join("?" * len(columns))
-    insert = f"INSERT INTO {quote_name(table.name)} ({names}) OVERRIDING SYSTEM VALUE VALUES ({placeholders})"
-    batch_rows = BATCH_KEYS_MAX // (1 + len(table.indexes))
+    target = find_target(context, copy)
     total = count = 0
     with lazy_progress(context.screen, "checking") as progress:
-        for rows in _read_batches(context, path, columns, copy.options, batch_rows):
-            total += len(rows)
+        for batch in _read_file(context, path, target, copy.options):
+            total += len(batch.rows)
             progress(total, None)
     with lazy_progress(context.screen, "copying") as progress:
         try:
-            for rows in _read_batches(context, path, columns, copy.options, batch_rows):
-                context.run(session.execute_many(insert, rows))
-                count += len(rows)
+            for batch in _read_file(context, path, target, copy.options):
+                context.run(context.session.execute_many(target.insert, batch.rows))
+                count += len(batch.rows)
                 progress(count, total)
         except (SqlError, ShellError, OSError):
             if count:
@@ -107,31 +114,15 @@ def _report_partial_copy(context: TransferContext, path: Path, count: int) -> No
     context.screen.write_error(escape_control_chars(f"{path}: the copy stopped early; {outcome}.") + "\n")
 
 
-def _target_columns(table: Table, names: Sequence[str]) -> Sequence[Column]:
-    by_name = {each.name: each for each in table.writable_columns}
-    if unknown := [each for each in names if each not in by_name]:
-        raise ShellError(f"table {table.name} has no column {unknown[0]}", f"its columns are: {', '.join(by_name)}")
-    return [by_name[each] for each in names] or table.writable_columns
-
-
-def _read_batches(
-    context: TransferContext, path: Path, columns: Sequence[Column], options: CopyOptions, batch_rows: int
-) -> Iterator[Rows]:
+def _read_file(context: TransferContext, path: Path, target: Target, options: CopyOptions) -> Iterator[Batch]:
     with path.open(encoding="utf-8-sig" if options.encoding == "utf-8" else options.encoding, newline="") as stream:
-        reader = RowReader(stream, columns, options)
-        rows: Rows = []
-        start = 0
+        decoder = RowDecoder(target.columns, options)
         try:
-            for row in reader.rows():
-                context.raise_if_cancelled()
-                rows.append(row)
-                if len(rows) == batch_rows or reader.chars_read - start > BATCH_CHARS_MAX:
-                    yield rows
-                    rows, start = [], reader.chars_read
-        except ShellError as error:
-            raise ShellError(f"{path}:{reader.line}: {error}", error.hint) from None
+            yield from read_batches(context, target, decoder, iter(partial(stream.read, BLOCK_CHARS), ""))
+        except SqlError as error:
+            if error.state == "57014":
+                raise
+            raise ShellError(f"{path}:{decoder.line}: {error.message}", error.hint) from None
         except UnicodeError:
             hint = "name its encoding, as in (ENCODING 'WIN1252')"
             raise ShellError(f"{path} is not valid {options.encoding}", hint) from None
-        if rows:
-            yield rows

@@ -1,11 +1,19 @@
-"""The arguments of `\\copy`. Every option is either honored or refused."""
+"""The arguments of `\\copy` and COPY. Every option is either honored or refused."""
 
-import codecs
 import re
 from collections import deque
 from dataclasses import dataclass
 from typing import Any
 
+from argosy.sql.copying.options import (
+    ALL_COLUMNS,
+    COLUMN_OPTIONS,
+    TEXT_OPTIONS,
+    CopyOptions,
+    build_options,
+    decode_backslashes,
+)
+from argosy.sql.parser.conversion import SCHEMA_NAMES
 from argosy.sql.shell.console.arguments import parse_name
 from argosy.sql.shell.console.errors import ShellError
 
@@ -13,34 +21,13 @@ USAGE = "TABLE|(QUERY) FROM|TO FILE [OPTIONS]"
 OPTIONS = "FORMAT text|csv, HEADER, DELIMITER, NULL, ENCODING, QUOTE, ESCAPE, FORCE_QUOTE, FORCE_NOT_NULL, FORCE_NULL"
 USAGE_HINT = f"usage: \\copy {{TABLE [(COLUMN, …)] | (QUERY)}} {{FROM | TO}} 'FILE' [WITH] (OPTION, …), with {OPTIONS}"
 TOKEN = re.compile(r"""[eE]'(?:[^'\\]|\\.|'')*+'|'(?:[^']|'')*+'|"(?:[^"]|"")*+"|[^\s(),'"]+|\S""")
+QUALIFIED_NAME = re.compile(r'("[^"]+"|\w+)\.(.+)', re.DOTALL)
 QUERY_TOKEN = re.compile(r"""'[^']*'|"[^"]*"|/\*.*?\*/|[()]""")
-BACKSLASH_ESCAPE = re.compile(rb"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|(.))", re.DOTALL)
-ESCAPED_LETTERS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
-HEADER_VALUES = {"true": "on", "on": "on", "1": "on", "false": "", "off": "", "0": "", "match": "match"}
-TEXT_OPTIONS = ("format", "header", "delimiter", "null", "encoding", "quote", "escape")
-COLUMN_OPTIONS = ("force_quote", "force_not_null", "force_null")
-ALL_COLUMNS = ("",)  # Stands for `*`, since no column has an empty name.
-
-
-@dataclass(frozen=True, slots=True)
-class CopyOptions:
-    """The format of a file. `header` is empty, `on` or `match`."""
-
-    is_csv: bool
-    delimiter: str
-    null: str
-    header: str
-    encoding: str
-    quote: str
-    escape: str
-    force_quote: tuple[str, ...]
-    force_not_null: tuple[str, ...]
-    force_null: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """A parsed command, which has either a `table` or a `query`. `file` is None for standard output."""
+    """A parsed command, which has either a `table` or a `query`. `file` is None for standard input or output."""
 
     table: str
     columns: tuple[str, ...]
@@ -48,17 +35,6 @@ class Copy:
     is_from: bool
     file: str | None
     options: CopyOptions
-
-
-def decode_backslashes(text: str) -> str:
-    """Decode PostgreSQL's backslash escapes. Raises `ValueError` if the escaped bytes are not UTF-8."""
-
-    def decode(match: re.Match[bytes]) -> bytes:
-        if match[3] is not None:
-            return ESCAPED_LETTERS.get(match[3], match[3])
-        return bytes([int(match[1], 8) if match[1] else int(match[2], 16)])
-
-    return BACKSLASH_ESCAPE.sub(decode, text.encode()).decode()
 
 
 class _Tokens:
@@ -100,6 +76,18 @@ class _Tokens:
         except ValueError:
             raise ShellError(f"{token[:40]} is not valid UTF-8") from None
 
+    def table_name(self) -> str:
+        """Consume the name of a table, which may be qualified."""
+        name = self.word()
+        while self.rest and (name.endswith(".") or self.rest[0].startswith(".")):
+            name += self.word()
+        qualified = QUALIFIED_NAME.fullmatch(name)
+        if qualified is None:
+            return parse_name(name)
+        if (schema := parse_name(qualified[1])) not in SCHEMA_NAMES:
+            raise ShellError(f"schema {schema} is not supported", "there is one schema, which is called public or main")
+        return parse_name(qualified[2])
+
     def names(self) -> tuple[str, ...]:
         """Consume a list of names, whose parentheses are optional."""
         is_enclosed = self.accept("(")
@@ -115,11 +103,11 @@ def parse_copy(argument: str) -> Copy:
     """Parse the arguments of `\\copy`. Raises `ShellError` if they are invalid or not supported."""
     query, rest = _split_query(argument)
     tokens = _Tokens(rest)
-    table = "" if query else parse_name(tokens.word())
+    table = "" if query else tokens.table_name()
     columns = tokens.names() if table and tokens.rest and tokens.rest[0] == "(" else ()
     is_from = (tokens.expect("to") if query else tokens.expect("from", "to")) == "from"
     stream = tokens.accept("stdin", "pstdin", "stdout", "pstdout", "program")
-    if stream and (is_from or stream != "stdout"):
+    if stream and stream != ("stdin" if is_from else "stdout"):
         message = f"\\copy {'FROM' if is_from else 'TO'} {stream.upper()} is not supported"
         raise ShellError(message, "name a file in single quotes")
     file = None if stream else tokens.text()
@@ -127,8 +115,8 @@ def parse_copy(argument: str) -> Copy:
     given = _new_syntax(tokens) if tokens.accept("(") else _old_syntax(tokens)
     if tokens.rest:
         raise tokens.unexpected()
-    options = _build_options(given, is_from)
-    if file is None and options.encoding != "utf-8":
+    options = build_options(given, is_from)
+    if file is None and not is_from and options.encoding != "utf-8":
         raise ShellError("standard output is always UTF-8", "write to a file to use another ENCODING")
     return Copy(table, columns, query, is_from, file, options)
 
@@ -181,53 +169,3 @@ def _add_option(given: dict[str, Any], name: str, tokens: _Tokens, implied_value
         given[name] = implied_value or tokens.text()
     else:
         raise ShellError(f"the \\copy option {name.upper()[:40]} is not supported", f"the options are {OPTIONS}")
-
-
-def _build_options(given: dict[str, Any], is_from: bool) -> CopyOptions:
-    file_format = given.get("format", "text").lower()
-    if file_format not in ("text", "csv"):
-        raise ShellError(f"the \\copy format {file_format[:40]} is not supported", "use text or csv")
-    is_csv = file_format == "csv"
-    for name in given:
-        if not is_csv and name in ("quote", "escape", *COLUMN_OPTIONS):
-            raise ShellError(f"{name.upper()} applies only to CSV", "add FORMAT csv")
-        if name in COLUMN_OPTIONS and is_from == (name == "force_quote"):
-            raise ShellError(f"{name.upper()} does not apply to \\copy {'FROM' if is_from else 'TO'}")
-    header = HEADER_VALUES.get(given.get("header", "off").lower())
-    if header is None or (header == "match" and not is_from):
-        raise ShellError(f"invalid value {given['header'][:40]} for HEADER", "use true or false, or match with FROM")
-    quote = given.get("quote", '"')
-    options = CopyOptions(
-        is_csv,
-        given.get("delimiter", "," if is_csv else "\t"),
-        given.get("null", "" if is_csv else "\\N"),
-        header,
-        _codec(given.get("encoding", "utf-8")),
-        quote,
-        given.get("escape", quote),
-        *(given.get(name, ()) for name in COLUMN_OPTIONS),
-    )
-    _check_characters(options)
-    return options
-
-
-def _check_characters(options: CopyOptions) -> None:
-    """Raise `ShellError` for special characters with which a file could be read in two ways."""
-    for name, char in (("DELIMITER", options.delimiter), ("QUOTE", options.quote), ("ESCAPE", options.escape)):
-        if len(char) != 1 or char in "\r\n":
-            raise ShellError(f"{name} must be one character, and not a line break", "write a tab as E'\\t'")
-    if options.delimiter == options.quote if options.is_csv else re.match(r"[\\.a-z0-9]", options.delimiter):
-        raise ShellError(f"DELIMITER cannot be {options.delimiter}, which has another meaning in this format")
-    if not set(options.null).isdisjoint("\r\n" + options.delimiter + options.quote * options.is_csv):
-        raise ShellError("the text for NULL cannot contain the delimiter, the quote or a line break")
-
-
-def _codec(name: str) -> str:
-    """Return Python's name for an encoding, which may have PostgreSQL's spelling, such as WIN1252."""
-    try:
-        codec = codecs.lookup(re.sub(r"(?i)^win(?=[0-9])", "cp", name)).name
-        if "\\é\n".encode(codec, "ignore").decode(codec) in ("\\é\n", "\\\n") and not re.search("escape|puny", codec):
-            return codec
-    except (LookupError, ValueError):
-        pass
-    raise ShellError(f"unknown encoding {name[:40]}", "use a name such as UTF8, LATIN1 or WIN1252")

@@ -108,7 +108,7 @@ def test_command_that_cannot_be_honored_is_refused(shell, arguments, message):
     ],
 )
 def test_malformed_file_loads_nothing(shell, monkeypatch, options, content, message):
-    monkeypatch.setattr("argosy.sql.shell.psql_copy.command.BATCH_KEYS_MAX", 1)
+    monkeypatch.setattr("argosy.sql.shell.psql_copy.target.BATCH_KEYS_MAX", 1)
     assert message in copy_from(shell, content, options)
     assert shell.rows("SELECT * FROM t") == []
 
@@ -116,7 +116,7 @@ def test_malformed_file_loads_nothing(shell, monkeypatch, options, content, mess
 def test_violation_in_a_later_batch_is_reported_or_fails_the_transaction(shell, monkeypatch):
     content = "1\ta\n2\tb\n1\tc\n"
     assert "23505" in copy_from(shell, content) and shell.rows("SELECT * FROM t") == []
-    monkeypatch.setattr("argosy.sql.shell.psql_copy.command.BATCH_KEYS_MAX", 2)
+    monkeypatch.setattr("argosy.sql.shell.psql_copy.target.BATCH_KEYS_MAX", 2)
     shell.rows("BEGIN")
     assert "needs ROLLBACK" in copy_from(shell, content)
     assert "25P02" in shell.run_command("COMMIT") and shell.rows("SELECT * FROM t") == []

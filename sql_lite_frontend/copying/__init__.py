@@ -1,0 +1,6 @@
+"""PostgreSQL's text and CSV formats, as its manual describes them under COPY. Nothing here performs I/O.
+
+options.py   the options, their defaults and their checks
+decoder.py   text to rows, piece by piece
+encoder.py   rows to lines
+"""

@@ -1,0 +1,100 @@
+"""Execution of an INSERT of literals through a plan that is shared by all such statements for the same columns.
+
+Planning and compiling a VALUES list costs far more than storing its rows. Here the literals are converted by the
+planner's own rules, and become the parameter rows of a cached plan. Nothing is written until all of them have been
+converted. If one fails, the statement is planned as usual, which reports the error with its position.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import lru_cache
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.types import TEXT_FORM_TYPES, Type, TypeInfo
+from argosy.sql.executor.builder import Executable, compile_bulk_plan, prepare
+from argosy.sql.executor.operators import ExecutionContext
+from argosy.sql.executor.scan import InMemoryScan
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.expression.compiler import Rows, compile_scalar
+from argosy.sql.expression.nodes import Constant, Parameter
+from argosy.sql.parser import ast
+from argosy.sql.planner.binding.coercion import adapt_literal, assignment_cast
+from argosy.sql.planner.insert_rows import target_positions
+from argosy.sql.session.loading import respect_fence
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.result import Result
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.unpublished.transaction import as_loading
+
+
+def is_literal_insert(statement: Any) -> bool:
+    """Return whether the statement is an INSERT of rows of literals, without ON CONFLICT and RETURNING."""
+    if not isinstance(statement, ast.Insert) or not statement.rows or statement.conflict or statement.returning:
+        return False
+    width = len(statement.rows[0])
+    return width > 0 and all(len(row) == width and set(map(type, row)) == {ast.Constant} for row in statement.rows)
+
+
+def insert_literals(
+    statement: ast.Insert, table: Table, schema: Schema, engine: EngineResources, state: TransactionState
+) -> Coro[Result | None]:
+    """Execute the statement. Returns None, having done nothing, if it needs a plan of its own."""
+    try:
+        compiled, param_rows = _bind(statement, table, schema)
+        if compiled.bulk_rows is None or compiled.writer is None or compiled.prepared.uses_session:
+            return None
+        rows = compiled.bulk_rows(compiled.with_environment(param_rows, state.environment))
+    except SqlError:
+        return None
+    yield from respect_fence(schema, table.name, engine, state)
+    if loading := as_loading(state.transaction):
+        yield from loading.checkpoint()
+    source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
+    written = yield from compiled.writer.execute(source, ExecutionContext(state.transaction, ()), schema, state)
+    state.table_sizes.note_write(table, written.count)
+    return Result((), written.count, None, None, (), written.last_row_id)
+
+
+def _bind(statement: ast.Insert, table: Table, schema: Schema) -> tuple[Executable, Rows]:
+    """Return the shared plan, and the literals in the types of their columns. Raises SqlError."""
+    width = len(statement.rows[0])
+    positions = tuple(target_positions(statement, table, width))
+    if len(positions) != width:
+        raise SqlError("21000", "the number of values does not match the number of target columns")
+    columns = [table.columns[each] for each in positions]
+    values = [_convert(cells, each.type) for cells, each in zip(zip(*statement.rows, strict=True), columns, strict=True)]
+    types = tuple(
+        TypeInfo(column.type, not column.not_null or None in each) for column, each in zip(columns, values, strict=True)
+    )
+    key = ("", (table.name, positions, statement.alternative, statement.overriding, types))
+    compiled: Executable | None = schema.plans.get(key)
+    if compiled is None:
+        template = replace(statement, rows=(tuple(map(ast.Parameter, range(width))),))
+        compiled = schema.cache_plan(key, compile_bulk_plan(prepare(template, {table.name: table}, types, {})))
+    return compiled, list(zip(*values, strict=True))
+
+
+def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Any]:
+    return [
+        each.value if each.type is target or each.value is None else _converter(each.type, target)(each.value)
+        for each in cells
+    ]
+
+
+@lru_cache(128)
+def _converter(source: Type, target: Type) -> Callable[[Any], Any]:
+    """Return the implicit cast of a literal. It raises SqlError, as this function does if there is no such cast."""
+    if target in TEXT_FORM_TYPES or target is Type.ANY or (source is not Type.TEXT and target is not Type.BOOLEAN):
+        cast = compile_scalar(assignment_cast(Parameter(0, source, False), target, "a column", -1))
+        return lambda value: cast((value,))
+
+    def adapt(value: Any) -> Any:
+        literal = adapt_literal(Constant(value, source), target)
+        if not isinstance(literal, Constant):
+            raise SqlError("42804", f"a column expects {target}, but the value is {source}")
+        return literal.value
+
+    return adapt

@@ -1,0 +1,81 @@
+"""The state of a running script that decides how its lines are decoded and its statements are run."""
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.copying.options import codec_name
+from argosy.sql.shell.console.splitter import Statement, content_start, is_command
+from argosy.sql.shell.foreign_dumps.skipped import DATABASES, skip_notice
+from argosy.sql.shell.foreign_dumps.types import ScriptTypes
+
+SQLITE_DUMP_START = ["PRAGMA foreign_keys=OFF", "BEGIN TRANSACTION"]
+_RESTRICT = re.compile(r"\\(un)?restrict\s+(\w+)\Z")
+_CONNECT = re.compile(r'\\(?:c|connect)\s+"?([\w-]+)"?;?\Z')
+_CREATE_DATABASE = re.compile(r'CREATE\s+DATABASE\s+"?([\w-]+)', re.IGNORECASE)
+# Only encodings with one byte per character are listed, because a long line is read in pieces.
+_SET_ENCODING = re.compile(
+    r"SET\s+client_encoding\s*(?:=|TO)\s*'?(?:(LATIN[0-9]+|WIN[0-9]+|ISO_8859_[0-9])|UTF-?8)'?\s*\Z", re.IGNORECASE
+)
+_TYPE_STATEMENT = re.compile(r"(?:CREATE|DROP)\s+(?:TYPE|DOMAIN)\b", re.IGNORECASE)
+_DEFINITION = re.compile(r"(?:CREATE|ALTER)\b", re.IGNORECASE)
+_LONG_FLOAT = re.compile(r"""'[^']*'|"[^"]*"|(?<=[(,-])([0-9]++\.[0-9]++(?:e[+-]?[0-9]+)?)(?=[,)])""")
+
+
+class DumpAdapter:
+    """An adapter for one script. `notify` receives the reason whenever a statement is skipped or replaced."""
+
+    def __init__(self, notify: Callable[[str], None]) -> None:
+        self._notify = notify
+        self._encoding = "utf-8"
+        self._first_statements: list[str] = []
+        self._restrict_key = self._database = ""
+        self._types = ScriptTypes()
+
+    def decode(self, lines: Iterable[str]) -> Iterator[str]:
+        """Yield lines that were read as UTF-8 with `surrogateescape` in the script's encoding. Raises `UnicodeError`."""
+        for line in lines:
+            yield line if line.isascii() else line.encode("utf-8", "surrogateescape").decode(self._encoding)
+
+    def adapt(self, statement: Statement) -> Statement | None:
+        """Return the statement to run in place of this one, or None if there is none."""
+        if len(self._first_statements) < len(SQLITE_DUMP_START):
+            self._first_statements.append(statement.text)
+        try:
+            text = self._command(statement.text) if is_command(statement.text) else self._sql(statement.text)
+        except SqlError as error:
+            return Statement("", statement.line, error.with_text(statement.text))
+        return None if text is None else statement if text is statement.text else replace(statement, text=text)
+
+    def _command(self, text: str) -> str | None:
+        """Honour pg_dump's promise that no command runs between `\\restrict KEY` and `\\unrestrict KEY`."""
+        restrict = _RESTRICT.match(text)
+        if self._restrict_key and not (restrict and restrict.groups() == ("un", self._restrict_key)):
+            raise SqlError("42601", "a command cannot run between \\restrict and the \\unrestrict with the same key")
+        if restrict:
+            self._restrict_key = "" if restrict[1] else restrict[2]
+            return None
+        if (connect := _CONNECT.match(text)) and connect[1].lower() == self._database:
+            return None
+        return text
+
+    def _sql(self, text: str) -> str | None:
+        start = content_start(text)
+        notice = skip_notice(text, start) or (self._types.define(text) if _TYPE_STATEMENT.match(text, start) else "")
+        if notice:
+            if notice == DATABASES and (database := _CREATE_DATABASE.match(text, start)):
+                self._database = database[1].lower()
+            self._notify(notice)
+            return None
+        if encoding := _SET_ENCODING.match(text, start):
+            self._encoding = codec_name(encoding[1] or "utf-8")
+            return "SET client_encoding = 'UTF8'"
+        if self._first_statements == SQLITE_DUMP_START and text.startswith("INSERT INTO "):
+            return _LONG_FLOAT.sub(_shortest_float, text)
+        return self._types.expand(text) if _DEFINITION.match(text, start) else text
+
+
+def _shortest_float(match: re.Match[str]) -> str:
+    """Undo SQLite's expansion of the float 19.99 to 19.989999999999998436, which a NUMERIC column would keep."""
+    return repr(float(match[1])) if match[1] and len(match[1]) > 17 else match[0]

@@ -1,0 +1,28 @@
+"""The statements of dumps that concern things which Argosy does not have, and which cannot affect any row."""
+
+import re
+
+_NAME = r'(?:"(?:[^"]|"")+"|[\w$]+)'
+_PRIVILEGES = "Ownership and privilege statements are skipped, because SQL objects have neither owners nor privileges."
+_STATISTICS = "ANALYZE, VACUUM and SQLite's statistics are skipped, because Argosy needs none of them."
+_COMMENTS = "Comments on the database, its schema, extensions and types are skipped."
+_SETUP = "The creation of the schema public and of the language plpgsql is skipped."
+DATABASES = "Statements that create, drop or select a database are skipped. The script runs in this database."
+
+_NOTICES = {
+    r"(?:GRANT|REVOKE|ALTER\s+DEFAULT\s+PRIVILEGES|(?:RE)?SET\s+SESSION\s+AUTHORIZATION)\b": _PRIVILEGES,
+    rf"ALTER\s+(?:[A-Z]+\s+){{1,4}}(?:{_NAME}\.)?{_NAME}(?:\(.*\))?\s+OWNER\s+TO\s+{_NAME}\s*\Z": _PRIVILEGES,
+    r"(?:ANALYZE|VACUUM(?!.*\bINTO\b))\b": _STATISTICS,
+    r'(?:INSERT\s+INTO|DELETE\s+FROM|CREATE\s+TABLE)\s+"?sqlite_stat[1-4]\b': _STATISTICS,
+    r"COMMENT\s+ON\s+(?:DATABASE|SCHEMA|EXTENSION|TYPE|DOMAIN)\b": _COMMENTS,
+    r'CREATE\s+SCHEMA\s+(?:IF\s+NOT\s+EXISTS\s+)?"?public"?\s*\Z': _SETUP,
+    r'CREATE\s+(?:OR\s+REPLACE\s+)?(?:PROCEDURAL\s+LANGUAGE|EXTENSION(?:\s+IF\s+NOT\s+EXISTS)?)\s+"?plpgsql\b': _SETUP,
+    r"(?:CREATE\s+DATABASE|DROP\s+DATABASE\s+IF\s+EXISTS)\b": DATABASES,
+}
+_SKIPPED = re.compile("|".join(f"({each})" for each in _NOTICES), re.IGNORECASE | re.DOTALL)
+
+
+def skip_notice(text: str, start: int) -> str:
+    """Return the reason to skip the statement whose first word is at `start`, or an empty string if it must run."""
+    match = _SKIPPED.match(text, start)
+    return list(_NOTICES.values())[match.lastindex - 1] if match and match.lastindex else ""

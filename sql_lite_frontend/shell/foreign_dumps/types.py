@@ -1,0 +1,114 @@
+"""Enum types and domains, which last for one script and are replaced by their definitions where it uses them.
+
+An enum column becomes TEXT with a CHECK of its labels. A domain column gets the domain's type and constraints.
+"""
+
+from dataclasses import dataclass, replace
+from itertools import accumulate
+
+from argosy.sql.parser.conversion import SCHEMA_NAMES
+from argosy.sql.parser.parser import token_reader
+from argosy.sql.parser.tokens import TokenReader
+from argosy.sql.parser.utility.table_definition import COLUMN_CONSTRAINT_WORDS
+
+ENUM_NOTICE = "Enum columns become TEXT with a CHECK of their labels. They sort as text, not in the labels' order."
+DOMAIN_NOTICE = "Columns of a domain get its type and constraints. The domain itself is not stored."
+
+
+@dataclass(frozen=True, slots=True)
+class Definition:
+    """A type and the column clauses that go with it. `clauses` is split at each place for the column's name."""
+
+    base: str
+    clauses: tuple[str, ...]
+
+
+class ScriptTypes:
+    """The types that a script has defined so far."""
+
+    def __init__(self) -> None:
+        self._types: dict[str, Definition] = {}
+
+    def define(self, text: str) -> str:
+        """Take a statement that creates or drops a type, and return its notice. Returns nothing for any other."""
+        reader = token_reader(text)
+        if kind := reader.accept_any("DROP TYPE IF EXISTS", "DROP DOMAIN IF EXISTS"):
+            name = reader.table_name().name
+            is_harmless = reader.at_end and name not in self._types
+            return "" if not is_harmless else ENUM_NOTICE if "TYPE" in kind else DOMAIN_NOTICE
+        if reader.accept("CREATE", "DOMAIN"):
+            name = reader.table_name().name
+            self._types[name] = self._read_domain(reader)
+            return DOMAIN_NOTICE
+        name = reader.table_name().name if reader.accept("CREATE", "TYPE") else ""
+        if not name or not reader.accept("AS", "ENUM"):
+            return ""
+        start = reader.index
+        reader.bracketed(reader.string)
+        reader.expect_end()
+        self._types[name] = Definition("TEXT", (" CHECK (", f" IN {reader.text_since(start)})"))
+        return ENUM_NOTICE
+
+    def _read_domain(self, reader: TokenReader) -> Definition:
+        reader.accept("AS")
+        start = reader.index
+        parent = self._read_use(reader)
+        if parent is None:
+            reader.parse("types")
+            parent = Definition(reader.text_since(start), ("",))
+        clauses = list(parent.clauses)
+        while not reader.at_end:
+            if reader.accept("CONSTRAINT"):  # Two columns of a table cannot share the name of a constraint.
+                reader.name()
+            elif reader.accept("VALUE"):
+                clauses[-1] += " "
+                clauses.append("")
+            else:
+                is_adjacent = reader.tokens[reader.index - 1].end + 1 == reader.location
+                reader.index += 1
+                clauses[-1] += " " * (not is_adjacent) + reader.text_since(reader.index - 1)
+        return replace(parent, clauses=tuple(self._expand_casts(each) for each in clauses))
+
+    def _expand_casts(self, fragment: str) -> str:
+        return self.expand(fragment) if "::" in fragment else fragment
+
+    def _read_use(self, reader: TokenReader) -> Definition | None:
+        """Read the name of a defined type, if one is next."""
+        length = 3 if reader.peek(1) == "." else 1
+        tokens = reader.tokens[reader.index : reader.index + length]
+        names = [each.text if each.token_type.name == "IDENTIFIER" else each.text.lower() for each in tokens]
+        if len(names) < length or names[-1] not in self._types or (length == 3 and names[0] not in SCHEMA_NAMES):
+            return None
+        if tokens[-1].token_type.name == "STRING":
+            return None
+        reader.index += length
+        return self._types[names[-1]]
+
+    def expand(self, text: str) -> str:
+        """Return the statement with the definitions in place of the types in its casts and new columns."""
+        if not self._types:
+            return text
+        reader, parts, end = token_reader(text), list[str](), 0
+        words = [reader.peek(each) for each in range(len(reader.tokens))]
+        depths = list(accumulate((each == "(") - (each == ")") for each in words))
+        for index in range(1, len(words)):
+            reader.index = index
+            is_cast = words[index - 1] == "::"
+            if (is_cast or _is_column_type(words, depths, index)) and (definition := self._read_use(reader)):
+                column = reader.tokens[index - 1]
+                clauses = "" if is_cast else text[column.start : column.end + 1].join(definition.clauses)
+                parts += (text[end : reader.tokens[index].start], definition.base)
+                end = reader.tokens[reader.index - 1].end + 1
+                # An array stays one, and is refused. The column's own DEFAULT comes later, so it wins.
+                if reader.at_end or reader.peek() in (*COLUMN_CONSTRAINT_WORDS, ",", ")"):
+                    parts.append(clauses)
+        return "".join(parts) + text[end:]
+
+
+def _is_column_type(words: list[str], depths: list[int], index: int) -> bool:
+    """Return whether the token follows the name of a column that CREATE TABLE or ALTER TABLE defines."""
+    if index < 4 or "TABLE" not in words[1:3] or words[index - 1] == "CONSTRAINT":
+        return False
+    if words[0] == "ALTER":
+        return words[index - 1] != "COLUMN" and "ADD" in words[index - 2 - (words[index - 2] == "COLUMN") : index - 1]
+    return words[0] == "CREATE" and words[index - 2] in ("(", ",") and depths[index - 1] == 1 and "AS" not in words[:6]

@@ -54,6 +54,7 @@ _SPELLINGS = {
     (Type.UUID, ""): "UUID, GUID, UNIQUEIDENTIFIER",
     (Type.JSON, ""): "JSON",
     (Type.JSONB, ""): "JSONB",
+    (Type.ANY, ""): "ANY, NUM",  # SQLite's CREATE TABLE ... AS declares decimals, dates and booleans as NUM.
 }
 TYPE_NAMES = {name: meaning for meaning, names in _SPELLINGS.items() for name in names.split(", ")}
 # Names of several words that are recognized only so that the error can give them in full.

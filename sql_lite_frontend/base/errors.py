@@ -105,10 +105,6 @@ UNSUPPORTED_HINTS = {
     },
     "FROM_UNIXTIME()": "use TO_TIMESTAMP(x)",
     "COPY": "COPY runs in argosy sql; from a program, use executemany",
-    **{
-        f"CREATE {kind}": "Argosy runs no stored code; to load the rest of a script, run it with --keep-going"
-        for kind in ("TRIGGER", "TEMP TRIGGER", "FUNCTION", "PROCEDURE", "AGGREGATE", "RULE")
-    },
     "QUERY": "use EXPLAIN SELECT …",
 }
 UNKNOWN_TABLE_HINT = "list the tables with SHOW TABLES; a name with upper-case letters needs double quotes"

@@ -1,7 +1,7 @@
 """The kinds of quoting beyond plain strings and double-quoted names, shared by the parser and the shell's splitter."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
@@ -34,6 +34,18 @@ class Quoted(NamedTuple):
     end: int
     value: str
     is_name: bool
+
+
+def fold_case(name: str) -> bytes:
+    """Return a key that is equal for names that differ only in the case of ASCII letters, which SQLite ignores."""
+    return name.encode().lower()
+
+
+def find_spelling(name: str, candidates: Iterable[str]) -> str:
+    """Return the only candidate that differs from `name` at most in case. Without exactly one, returns `name`."""
+    folded = fold_case(name)
+    matches = {each for each in candidates if fold_case(each) == folded}
+    return matches.pop() if len(matches) == 1 else name
 
 
 def unterminated(location: int) -> SqlError:

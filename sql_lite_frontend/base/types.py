@@ -11,7 +11,7 @@ class Type(Enum):
     decimal (sql_lite_frontend/functions/exact.py), and takes the type of a NUMERIC or REAL that it is combined with. It
     exists only inside a plan: no column has it, and results and messages present it as REAL.
 
-    ANY is the type of SQLite's `json_extract`, which is a number or a text from row to row. No column has it either.
+    ANY is a number or a text from row to row. It is the type of SQLite's `json_extract` and of a column without a type.
     """
 
     NULL = "NULL"

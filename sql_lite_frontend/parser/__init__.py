@@ -2,6 +2,7 @@
 
 parser.py       the entry point, the sqlglot dialect, and EXPLAIN
 dml.py          INSERT, UPDATE and DELETE
+literal_rows.py a fast reader for INSERTs of plain literals
 select.py       SELECT, VALUES, set operations and WITH
 expression.py   expressions
 calls.py        function calls, casts, types and collations

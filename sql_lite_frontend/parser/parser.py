@@ -143,6 +143,7 @@ _ENDS_OPERAND = {
     *(TokenType.COMMA, TokenType.R_PAREN, TokenType.SEMICOLON, TokenType.JOIN, TokenType.INNER, TokenType.CROSS),
     *(TokenType.FROM, TokenType.WHERE, TokenType.GROUP_BY, TokenType.HAVING, TokenType.ORDER_BY),
 }
+STORED_CODE = ("TRIGGER", "FUNCTION", "PROCEDURE", "AGGREGATE", "RULE")
 _STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", *SCHEMA_KEYWORDS, "WITH", "VALUES", "REPLACE", "(")
 # The parsers that read tokens directly, by the first word of a statement. Each returns None for another's statement.
 _TOKEN_PARSERS: dict[str, tuple[Callable[[TokenReader], Any], ...]] = {
@@ -159,6 +160,7 @@ def parse(text: str) -> ast.ParsedStatement:
         tokens = tokenize(text)
         while tokens and tokens[-1].token_type is TokenType.SEMICOLON:
             tokens.pop()
+        _refuse_stored_code(tokens)
         for token, following in pairwise([*tokens, _END]):
             if token.token_type is TokenType.SEMICOLON:
                 raise SqlError("42601", "only one statement can be executed at a time", following.start)
@@ -174,6 +176,14 @@ def parse(text: str) -> ast.ParsedStatement:
         raise error.with_text(text) from None
 
 
+def _refuse_stored_code(tokens: list[Token]) -> None:
+    """Raise 0A000 for a trigger or a function, whose body would otherwise be reported as further statements."""
+    words = [word for word in map(_syntax_text, tokens[:4]) if word not in ("OR", "REPLACE", "TEMP", "TEMPORARY")]
+    if words[:1] == ["CREATE"] and words[1:2] and words[1] in STORED_CODE:
+        hint = "Argosy runs no stored code; to load the rest of a script, run it with --keep-going"
+        raise SqlError("0A000", f"CREATE {words[1]} is not supported", tokens[1].start, hint)
+
+
 def strip_comments(text: str) -> str:
     """Return the tokens of `text`, with a space for whatever separates two of them. Raises SqlError."""
     parts, end = [], 0
@@ -181,6 +191,11 @@ def strip_comments(text: str) -> str:
         parts.append(" " * (token.start > end) + text[token.start : token.end + 1])
         end = token.end + 1
     return "".join(parts)
+
+
+def token_reader(text: str) -> TokenReader:
+    """Return a reader of the tokens of a statement. Raises SqlError."""
+    return TokenReader(text, tokenize(text), _parse_prefix)
 
 
 def _syntax_text(token: Token) -> str:

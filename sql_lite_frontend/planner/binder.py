@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
+from argosy.sql.base.lexical import find_spelling, fold_case
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field
@@ -45,15 +46,23 @@ __all__ = [
 BindHook = Callable[[Any], Expression | None]
 
 
+class _AnyCase(ast.Column):
+    """A column reference whose names match regardless of case."""
+
+
 class Scope:
     """The fields that column names can refer to.
 
     Fields in `hidden`, such as the right-hand columns of USING, need a qualified name. `resolve_outer` looks up names
     in the enclosing query. `output_aliases` holds the aliases of the select list, which are only used for an error
-    hint.
+    hint. With `ignores_case`, a name that matches nothing here or further out is tried in any case, as in SQLite.
+    Stored expressions do without that, because the catalog finds their columns by name.
     """
 
-    def __init__(self, resolve_outer: Callable[[ast.Column], Expression | None] | None = None) -> None:
+    def __init__(
+        self, resolve_outer: Callable[[ast.Column], Expression | None] | None = None, ignores_case: bool = False
+    ) -> None:
+        self._ignores_case = ignores_case
         self._resolve_outer = resolve_outer
         self.fields: list[Field] = []
         self.hidden: set[Field] = set()
@@ -67,10 +76,12 @@ class Scope:
 
     def try_resolve(self, column: ast.Column) -> Expression | None:
         """Resolve a column here or in an outer scope, or return None. Raises 42702 if it is ambiguous."""
+        key = fold_case if isinstance(column, _AnyCase) else str
+        name, table = key(column.name), key(column.table)
         matches = [
             each
             for each in self.fields
-            if each.name == column.name and (each.table == column.table if column.table else each not in self.hidden)
+            if key(each.name) == name and (key(each.table) == table if table else each not in self.hidden)
         ]
         if len(matches) == 1:
             return matches[0]
@@ -87,9 +98,11 @@ class Scope:
     def resolve(self, column: ast.Column) -> Expression:
         """Resolve a column. Raises 42703, 42702 or 42P01."""
         expression = self.try_resolve(column)
+        if expression is None and self._ignores_case:
+            expression = self.try_resolve(_AnyCase(column.table, column.name, column.location))
         if expression is not None:
             return expression
-        if column.table and column.table not in self.tables:
+        if column.table and find_spelling(column.table, self.tables) not in self.tables:
             raise SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
         name = f"{column.table}.{column.name}" if column.table else column.name
         hint = (

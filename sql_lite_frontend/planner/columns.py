@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.values import fit_numeric
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
@@ -45,9 +46,10 @@ def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, .
 
 def column_position(table: Table, column: ast.Column) -> int:
     """Return the position of a column in `table`. Raises 42703 if it does not exist."""
-    for position, each in enumerate(table.visible_columns):
-        if each.name == column.name:
-            return position
+    names = [each.name for each in table.visible_columns]
+    name = column.name if column.name in names else find_spelling(column.name, names)
+    if name in names:
+        return names.index(name)
     raise SqlError("42703", f"column {column.name} does not exist in table {table.name}", column.location)
 
 

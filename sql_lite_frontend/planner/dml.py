@@ -164,7 +164,7 @@ class DmlPlanner:
 
 
 def _table_scope(scan: plan.Scan) -> Scope:
-    scope = Scope()
+    scope = Scope(ignores_case=True)
     scope.add_table(scan.alias, scan.visible_fields)
     return scope
 

@@ -42,11 +42,11 @@ class InsertRows:
         statement = self._statement
         if statement.query is not None:
             query, location = self._context.plan_query(self._context, statement.query, None), statement.table.location
-            self._given = self._target_positions(len(query.columns))
+            self._given = target_positions(statement, self._table, len(query.columns))
             _check_width(len(query.columns), len(self._given), location)
             row = self._full_row(dict(zip(self._given, query.root.fields, strict=True)), location)
             return plan.Project(query.root, row, output_fields(row))
-        self._given = self._target_positions(len(statement.rows[0]))
+        self._given = target_positions(statement, self._table, len(statement.rows[0]))
         clause, rows = ClauseBinder(self._context, Scope()), []
         for cells in statement.rows:
             location = cells[0].location if cells else -1
@@ -55,19 +55,6 @@ class InsertRows:
             values = {position: clause.bind(cell) for position, cell in pairs if not isinstance(cell, ast.Default)}
             rows.append(self._full_row(values, location))
         return plan.Values(output_fields(rows[0]), tuple(rows))
-
-    def _target_positions(self, width: int) -> Sequence[int]:
-        """Return the columns that get values. Without a list, generated columns may be left out, as in SQLite."""
-        names, columns = self._statement.columns, self._table.visible_columns
-        if names is None:
-            return []
-        if not names:
-            stored = [position for position, each in enumerate(columns) if not each.generated]
-            return stored if width == len(stored) else range(len(columns))
-        positions = [column_position(self._table, each) for each in names]
-        if len(set(positions)) != len(positions):
-            raise SqlError("42701", "INSERT lists a column more than once", names[0].location)
-        return positions
 
     def _full_row(self, values: Mapping[int, Expression], location: int) -> tuple[Expression, ...]:
         return tuple(
@@ -101,6 +88,20 @@ class InsertRows:
             is_filled = position in self._generated or column.generated
             self._defaults[position] = Constant(None, column.type) if is_filled else bind_default(column, self._context)
         return self._defaults[position]
+
+
+def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:
+    """Return the columns that get values. Without a list, generated columns may be left out, as in SQLite."""
+    names, columns = statement.columns, table.visible_columns
+    if names is None:
+        return []
+    if not names:
+        stored = [position for position, each in enumerate(columns) if not each.generated]
+        return stored if width == len(stored) else range(len(columns))
+    positions = [column_position(table, each) for each in names]
+    if len(set(positions)) != len(positions):
+        raise SqlError("42701", "INSERT lists a column more than once", names[0].location)
+    return positions
 
 
 def _check_width(actual: int, expected: int, location: int) -> None:

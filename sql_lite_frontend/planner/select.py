@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import find_spelling
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
@@ -63,7 +64,7 @@ class SelectPlanner:
         outputs = expand_stars(select.outputs, self._scope)
         for node in select.group_by:
             key = self._row_binder.bind(
-                node if self._is_input_column(node) else self._resolve_output_ref(node, outputs)
+                node if self._is_group_input(node, outputs) else self._resolve_output_ref(node, outputs)
             )
             self._group_keys.setdefault(key, output_field(key, "key"))
         self._group_binder.bound_subqueries |= self._row_binder.bound_subqueries
@@ -102,6 +103,12 @@ class SelectPlanner:
         appended = (ast.OrderByItem(keys[each], False, True) for each in missing)
         return replace(select, order_by=(*select.order_by, *appended)), order, count
 
+    def _is_group_input(self, node: Any, outputs: list[ast.SelectItem]) -> bool:
+        """Return whether a key of GROUP BY names a column of FROM: exactly, or in another case if no alias does."""
+        if isinstance(node, ast.Column) and all(each.alias != node.name for each in outputs):
+            node = replace(node, name=find_spelling(node.name, (each.name for each in self._scope.fields)))
+        return self._is_input_column(node)
+
     def _is_input_column(self, node: Any) -> bool:
         """Return whether `node` names a column of FROM, which in GROUP BY takes precedence over an output alias."""
         return isinstance(node, ast.Column) and any(each.name == node.name for each in self._scope.fields)
@@ -112,7 +119,9 @@ class SelectPlanner:
         if position is not None:
             return outputs[position].expression
         if isinstance(node, ast.Column) and not node.table:
-            matches = [each for each in outputs if each.alias == node.name]
+            aliases = () if self._is_input_column(node) else (each.alias for each in outputs)
+            name = find_spelling(node.name, aliases)
+            matches = [each for each in outputs if each.alias == name]
             if matches:
                 return matches[0].expression
         return node

@@ -138,7 +138,7 @@ class QueryScope(Scope):
     """The scope of a query that may be inside another."""
 
     def __init__(self, outer: OuterScope | None) -> None:
-        super().__init__(None if outer is None else outer.resolve)
+        super().__init__(None if outer is None else outer.resolve, ignores_case=True)
         self.outer = outer
 
 

@@ -30,7 +30,7 @@ from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.unpublished.transaction import as_loading
 
 
-def is_literal_insert(statement: Any) -> bool:
+def _is_literal_insert(statement: Any) -> bool:
     """Return whether the statement is an INSERT of rows of literals, without ON CONFLICT and RETURNING."""
     if not isinstance(statement, ast.Insert) or not statement.rows or statement.conflict or statement.returning:
         return False
@@ -39,9 +39,16 @@ def is_literal_insert(statement: Any) -> bool:
 
 
 def insert_literals(
-    statement: ast.Insert, table: Table, schema: Schema, engine: EngineResources, state: TransactionState
+    statement: Any, schema: Schema, engine: EngineResources, state: TransactionState
 ) -> Coro[Result | None]:
-    """Execute the statement. Returns None, having done nothing, if it needs a plan of its own."""
+    """Execute the statement if it is an INSERT of literals. Returns None, having done nothing, if it needs a plan."""
+    if not _is_literal_insert(statement):
+        return None
+    table = yield from schema.table(
+        state.transaction, (yield from schema.spelling(state.transaction, statement.table.name))
+    )
+    if table is None:
+        return None
     try:
         compiled, param_rows = _bind(statement, table, schema)
         if compiled.bulk_rows is None or compiled.writer is None or compiled.prepared.uses_session:
@@ -65,7 +72,9 @@ def _bind(statement: ast.Insert, table: Table, schema: Schema) -> tuple[Executab
     if len(positions) != width:
         raise SqlError("21000", "the number of values does not match the number of target columns")
     columns = [table.columns[each] for each in positions]
-    values = [_convert(cells, each.type) for cells, each in zip(zip(*statement.rows, strict=True), columns, strict=True)]
+    values = [
+        _convert(cells, each.type) for cells, each in zip(zip(*statement.rows, strict=True), columns, strict=True)
+    ]
     types = tuple(
         TypeInfo(column.type, not column.not_null or None in each) for column, each in zip(columns, values, strict=True)
     )
@@ -73,7 +82,9 @@ def _bind(statement: ast.Insert, table: Table, schema: Schema) -> tuple[Executab
     compiled: Executable | None = schema.plans.get(key)
     if compiled is None:
         template = replace(statement, rows=(tuple(map(ast.Parameter, range(width))),))
-        compiled = schema.cache_plan(key, compile_bulk_plan(prepare(template, {table.name: table}, types, {})))
+        compiled = schema.cache_plan(
+            key, compile_bulk_plan(prepare(template, {statement.table.name: table}, types, {}))
+        )
     return compiled, list(zip(*values, strict=True))
 
 

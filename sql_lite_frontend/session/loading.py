@@ -128,10 +128,10 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
     """Empty a large table and return its number of rows. Returns None if the rows must be deleted one by one."""
     transaction = state.transaction
     schema = yield from engine.schemas.current(transaction)
-    table = yield from schema.table(transaction, name.name)
-    if table is None or (state.enforces_foreign_keys and (yield from schema.referencing(transaction, name.name))):
+    table = yield from schema.table(transaction, (yield from schema.spelling(transaction, name.name)))
+    if table is None or (state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name))):
         return None
-    yield from respect_fence(schema, name.name, engine, state)
+    yield from respect_fence(schema, table.name, engine, state)
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))
     if count * (1 + len(table.indexes)) <= engine.load_limits.delete_keys:
         return None

@@ -22,10 +22,12 @@ from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.views import expand_views, load_views
 from argosy.sql.session.executemany import ParameterBatch
+from argosy.sql.session.literal_insert import insert_literals
 from argosy.sql.session.loading import respect_fence
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
+from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_BYTES
 from argosy.sql.storage.unpublished.transaction import as_loading
@@ -49,6 +51,8 @@ def execute_planned(
             binder = partial(Binder, param_types=parameter_types(params), param_positions=parsed.param_spec.positions)
             write = write_sqlite_sequence(parsed.statement, binder, params, state, engine.rng)
             return Result((), (yield from state.atomically(write)))
+        if (result := (yield from insert_literals(parsed.statement, schema, engine, state))) is not None:
+            return result
         prepared = yield from prepare_statement(
             parsed.statement, parsed.param_spec, schema, state, parameter_types(params)
         )
@@ -198,8 +202,9 @@ def prepare_statement(
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
     tables = yield from load_tables(statement, schema, state.transaction)
-    if None in tables.values() and (views := (yield from load_views(statement, schema, state.transaction))):
-        statement = expand_views(statement, views)
+    if None in tables.values():
+        statement = yield from with_stored_names(statement, schema, state.transaction)
+        statement = expand_views(statement, (yield from load_views(statement, schema, state.transaction)))
         tables = yield from load_tables(statement, schema, state.transaction)
     try:
         prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)

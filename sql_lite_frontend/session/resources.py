@@ -8,6 +8,8 @@ from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.parser.ast import ParsedStatement
+from argosy.sql.parser.literal_rows import parse_literal_insert
 from argosy.sql.parser.parameters import CachedStatement, parameter_spec
 from argosy.sql.parser.parser import parse
 from argosy.sql.session.sources import SYSTEM_SOURCES
@@ -47,7 +49,8 @@ class EngineResources:
         """Parse a statement, or return it from the cache. Raises SqlError."""
         cached: CachedStatement | None = self._statement_cache.get(text)
         if cached is None:
-            parsed = parse(text)
+            insert = parse_literal_insert(text, lambda head: self.parse(head).statement)
+            parsed = parse(text) if insert is None else ParsedStatement(insert, ())
             cached = CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters))
             self._statement_cache.add(text, cached, text, STATEMENT_CACHE_SIZE)
         return cached

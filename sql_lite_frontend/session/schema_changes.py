@@ -16,6 +16,7 @@ from argosy.sql.statements.index import create_index
 from argosy.sql.statements.schema.comments import set_comment
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop, truncate
+from argosy.sql.statements.schema.spelling import adopt_references
 from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
 from argosy.sql.storage.key_encoding import table_prefix
 
@@ -56,6 +57,7 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     new = None if old is not None else (yield from schema.table(transaction, name))
     if new is not None:
         context.loading.add_storage(table_prefix(new.storage_id))
+        yield from adopt_references(context, new)
     return new is not None
 
 

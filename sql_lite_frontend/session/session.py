@@ -18,7 +18,14 @@ from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionS
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
 from argosy.sql.session.executemany import batch_parameters, group_parameters
-from argosy.sql.session.loading import delete_all_rows, deletes_all_rows, may_create_storage, prepare_load, reclaim, run_alone
+from argosy.sql.session.loading import (
+    delete_all_rows,
+    deletes_all_rows,
+    may_create_storage,
+    prepare_load,
+    reclaim,
+    run_alone,
+)
 from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batch_groups, execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors

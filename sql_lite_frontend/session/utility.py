@@ -18,6 +18,7 @@ from argosy.sql.session.result import Result
 from argosy.sql.session.schema_changes import change_schema
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
+from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
 
@@ -50,7 +51,10 @@ def execute_utility(
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)
             return Result(())
-    return Result((), (yield from change_schema(parsed, params, schema_context(state, engine))))
+    context = schema_context(state, engine)
+    if (text := (yield from respelled_text(context, parsed.statement, parsed.text))) != parsed.text:
+        parsed = engine.parse(text)
+    return Result((), (yield from change_schema(parsed, params, context)))
 
 
 def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources) -> Coro[list[str]]:

@@ -176,4 +176,5 @@ def _format_default(column: Column) -> str:
     if column.autoincrement or column.default_text:
         return column.default_text or "autoincrement"
     value = column_default(column).value
+    value = value[1] if isinstance(value, tuple) else value  # A tuple has the type ANY.
     return "" if value is None else f"'{value}'" if isinstance(value, str) else format_value(value)

@@ -24,6 +24,8 @@ def format_literal(value: Any) -> str:
     """Return a constant expression that stores exactly `value` in a column of its type."""
     if value is None:
         return "NULL"
+    if isinstance(value, tuple):  # A value of type ANY.
+        return format_literal(value[1])
     match sql_type := Type.TIMESTAMPTZ if getattr(value, "tzinfo", None) else SQL_TYPES[type(value)]:
         case Type.TEXT:
             return _text_literal(value)

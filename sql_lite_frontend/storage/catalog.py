@@ -51,6 +51,7 @@ class Schema:
     views: dict[str, View | None] = field(default_factory=dict)
     sequences: dict[str, Sequence | None] = field(default_factory=dict)
     references: dict[str, tuple[Reference, ...]] = field(default_factory=dict)
+    spellings: dict[str, str] = field(default_factory=dict)
     links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
     plans: StatementCache = field(default_factory=StatementCache)
 
@@ -83,6 +84,20 @@ class Schema:
             stored = yield from transaction.get(key(name))
             cache[name] = None if stored is None else decode(stored)
         return cache[name]
+
+    def spelling(self, transaction: KvTransaction, name: str) -> Coro[str]:
+        """Return `name`, unless nothing has it and exactly one table or view has it in another case."""
+        if self.caching and name in self.spellings:
+            return self.spellings[name]
+        if (yield from self.table(transaction, name)) or (yield from self.kind_of(transaction, name)):
+            return name
+        tables = yield from transaction.scan(TABLES_PREFIX, prefix_end(TABLES_PREFIX))
+        views = yield from transaction.scan(VIEWS_PREFIX, prefix_end(VIEWS_PREFIX))
+        wanted = table_key(name).lower(), view_key(name).lower()
+        found = [decode_table(value).name for key, value in tables if key.lower() in wanted]
+        found += [decode_descriptor(View, value).name for key, value in views if key.lower() in wanted]
+        self.spellings[name] = found[0] if len(found) == 1 else name
+        return self.spellings[name]
 
     def kind_of(self, transaction: KvTransaction, name: str) -> Coro[str]:
         """Return `table`, `view` or `sequence` if one has this name, or else the empty string."""

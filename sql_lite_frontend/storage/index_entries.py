@@ -50,6 +50,7 @@ def format_key(table: Table, columns: Sequence[int], values: Row) -> str:
 
 
 def _format_values(names: str, values: Row) -> str:
+    values = tuple(each[1] if isinstance(each, tuple) else each for each in values)  # A tuple has the type ANY.
     texts = [repr(each) if isinstance(each, str | bytes) else str(each) for each in values]
     truncated = (each if len(each) <= SHOWN_CHARS_MAX else f"{each[:SHOWN_CHARS_MAX]}…" for each in texts)
     return f"({names}) = ({', '.join(truncated)})"

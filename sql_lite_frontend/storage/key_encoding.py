@@ -89,6 +89,14 @@ def encode_bytes(value: bytes) -> bytes:
     return value.replace(b"\x01", ESCAPED_ONE).replace(b"\x00", ESCAPED_ZERO) + END
 
 
+def _encode_any(value: tuple[int, Any]) -> bytes:
+    """Encode a value of type ANY. Equal numbers get the same key, and all numbers sort before text."""
+    member = value[1]
+    if isinstance(member, str):
+        return encode_value(member)
+    return encode_numeric(Decimal(int(member) if abs(member) < 2**64 and member == int(member) else repr(member)))
+
+
 ENCODERS: dict[type, Callable[[Any], bytes]] = {
     type(None): lambda _: NULL,
     bool: lambda value: TRUE if value else FALSE,
@@ -102,6 +110,7 @@ ENCODERS: dict[type, Callable[[Any], bytes]] = {
     time: lambda value: encode_integer(time_to_micros(value)),
     Interval: lambda value: encode_integer(total_micros(value)),
     UUID: lambda value: BLOB + encode_bytes(value.bytes),
+    tuple: _encode_any,
 }
 
 
@@ -210,9 +219,12 @@ def row_counter_key(storage_id: int) -> bytes:
     return index_prefix(storage_id, 0)
 
 
+REFERENCES_PREFIX = index_prefix(CATALOG_TABLE_ID, 8)
+
+
 def references_prefix(parent: str) -> bytes:
     """Return the prefix of the keys that name the tables whose foreign keys reference `parent`."""
-    return index_prefix(CATALOG_TABLE_ID, 8) + encode_value(parent)
+    return REFERENCES_PREFIX + encode_value(parent)
 
 
 def reference_key(parent: str, child: str) -> bytes:

@@ -52,6 +52,18 @@ def _decode_decimal(stored: bytes) -> Decimal:
     return Decimal(stored.decode("ascii"))
 
 
+def _encode_any(value: tuple[int, Any]) -> bytes:
+    member = value[1]
+    return (
+        f"t{member}" if isinstance(member, str) else f"{'i' if isinstance(member, int) else 'r'}{member!r}"
+    ).encode()
+
+
+def _decode_any(stored: bytes) -> tuple[int, Any]:
+    kind, text = stored[:1], stored[1:].decode()
+    return (1, text) if kind == b"t" else (0, int(text) if kind == b"i" else float(text))
+
+
 # Converters from stored form to value. Types that are not listed need no conversion.
 VALUE_DECODERS: dict[Type, Callable[[Any], Any]] = {
     Type.TEXT: bytes.decode,
@@ -64,6 +76,7 @@ VALUE_DECODERS: dict[Type, Callable[[Any], Any]] = {
     Type.UUID: lambda stored: UUID(bytes=stored),
     Type.JSON: bytes.decode,
     Type.JSONB: bytes.decode,
+    Type.ANY: _decode_any,
 }
 VALUE_ENCODERS: dict[Type, Callable[[Any], Any]] = {
     Type.TEXT: str.encode,
@@ -76,6 +89,7 @@ VALUE_ENCODERS: dict[Type, Callable[[Any], Any]] = {
     Type.UUID: lambda value: value.bytes,
     Type.JSON: str.encode,
     Type.JSONB: str.encode,
+    Type.ANY: _encode_any,
 }
 
 # The filler that is stored for a NULL. Readers ignore it because the column's NULL bit is set.
@@ -94,6 +108,7 @@ NULL_PLACEHOLDERS: dict[Type, Any] = {
     Type.UUID: UUID(int=0),
     Type.JSON: "",
     Type.JSONB: "",
+    Type.ANY: (1, ""),
 }
 
 

@@ -55,7 +55,7 @@ def _is_bracketed(reader: TokenReader, length: int) -> bool:
 
 
 def _read_key(reader: TokenReader) -> IndexKey:
-    length, depth = 1, int(reader.at("("))
+    start, length, depth = reader.index, 1, int(reader.at("("))
     while reader.index + length < len(reader.tokens) and (depth or reader.peek(length) not in _AFTER_KEY):
         depth += (reader.peek(length) == "(") - (reader.peek(length) == ")")
         length += 1
@@ -68,9 +68,14 @@ def _read_key(reader: TokenReader) -> IndexKey:
         if bracketed:
             reader.expect(")")
         value = value.node if isinstance(value.node, ast.Column) else value
+    text = reader.text_since(start)
     if reader.accept("COLLATE"):
         reader.accept("PG_CATALOG", ".")
-        if (collation := reader.name()) not in CODE_POINT_COLLATIONS:
+        collation = reader.name()
+        if collation.lower() == "nocase":  # The key is folded as the operands of a comparison with NOCASE are.
+            node = value if isinstance(value, ast.Column) else value.node
+            value = SourceExpression(ast.Call("nocase", (node,), node.location), f"nocase({text})", node.location)
+        elif collation not in CODE_POINT_COLLATIONS:
             raise reader.unsupported(f"COLLATE {collation} in an index")
     reader.accept_any(*OPERATOR_CLASSES)
     descending = reader.accept_any("ASC", "DESC") == "DESC"

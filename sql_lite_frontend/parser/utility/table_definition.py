@@ -295,7 +295,7 @@ class TableElements:
         reader, name, location = self._reader, column.name, column.location
         word, start = reader.peek(), reader.index
         if reader.at_end or word in (*COLUMN_CONSTRAINT_WORDS, ",", ")"):
-            raise SqlError("42601", f"column {name} has no type", location, "give it a type, such as TEXT or INTEGER")
+            return ast.ColumnDef(name, Type.ANY, False, None, location=location)
         if word in SERIAL_TYPES:
             reader.index += 1
             return ast.ColumnDef(

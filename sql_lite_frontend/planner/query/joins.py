@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import find_spelling
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -51,13 +52,18 @@ def common_columns(join: ast.Join, left: Relation, right: Relation) -> list[Fiel
         columns = [ast.Column("", name, join.table.location) for name in shared]
     pairs = []
     for column in columns:
-        lefts, rights = ([each for each in side.visible if each.name == column.name] for side in (left, right))
+        lefts, rights = (_named(side.visible, column.name) for side in (left, right))
         if len(lefts) != 1 or len(rights) != 1:
             clause = "NATURAL JOIN" if join.natural else "USING"
             message = f"{clause} column {column.name} must appear exactly once on each side of the join"
             raise SqlError("42703", message, column.location)
         pairs.append((lefts[0], rights[0]))
     return list(dict.fromkeys(pairs))
+
+
+def _named(fields: Sequence[Field], name: str) -> list[Field]:
+    name = find_spelling(name, (each.name for each in fields))
+    return [each for each in fields if each.name == name]
 
 
 def merge_columns(joined: Relation, pairs: Sequence[FieldPair], kind: str, location: int) -> Relation:

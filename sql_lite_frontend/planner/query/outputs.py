@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
@@ -47,9 +48,8 @@ def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.Se
             expanded.append(each)
             continue
         star = each.expression
-        fields = [
-            field for field in scope.fields if (field.table == star.table if star.table else field not in scope.hidden)
-        ]
+        table = find_spelling(star.table, scope.tables)
+        fields = [field for field in scope.fields if (field.table == table if table else field not in scope.hidden)]
         if not fields:
             raise SqlError(
                 "42P01", f"{star.table + '.' if star.table else ''}* does not match any table in FROM", star.location

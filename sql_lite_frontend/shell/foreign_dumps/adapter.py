@@ -34,7 +34,7 @@ class DumpAdapter:
         self._types = ScriptTypes()
 
     def decode(self, lines: Iterable[str]) -> Iterator[str]:
-        """Yield lines that were read as UTF-8 with `surrogateescape` in the script's encoding. Raises `UnicodeError`."""
+        """Decode lines again that were read as UTF-8 with `surrogateescape`. Raises `UnicodeError`."""
         for line in lines:
             yield line if line.isascii() else line.encode("utf-8", "surrogateescape").decode(self._encoding)
 

@@ -7,6 +7,7 @@ repeatedly until a single row fails.
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import groupby
 from pathlib import Path
 
 from argosy.node.base.errors import NodeError
@@ -15,7 +16,7 @@ from argosy.sql.shell.console.arguments import quote_name
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import ProgressBar
-from argosy.sql.shell.transfer.batch import RowBatch
+from argosy.sql.shell.transfer.batch import MISSING, RowBatch
 from argosy.sql.shell.transfer.columns.converter import ColumnConverter, Rows, convert_batch
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.storage.catalog import Table
@@ -61,11 +62,9 @@ class Loader:
             insert_columns.index(column_names[position]) if column_names[position] in insert_columns else -1
             for position in table.primary_key
         ]
-        placeholders = ", ".join("?" * len(insert_columns))
-        quoted_columns = ", ".join(map(quote_name, insert_columns))
-        self._insert_sql = (
-            f"INSERT INTO {quote_name(table.name)} ({quoted_columns}) OVERRIDING SYSTEM VALUE VALUES ({placeholders})"
-        )
+        self._insert_columns = insert_columns
+        computed = {each.name for each in table.columns if each.has_default and not each.default}
+        self._computed_positions = [position for position, name in enumerate(insert_columns) if name in computed]
         self.imported = self.last_line = 0
         self.ambiguous_lines: tuple[int, int] | None = None
         self.rejected: Counter[str] = Counter()
@@ -131,7 +130,25 @@ class Loader:
         lines, columns = convert_batch(self._converters, batch, self._reject, self._warn)
         if (offset := self._key_offset) is not None:
             columns.insert(0, [line + offset for line in lines])
-        self._write(lines, list(zip(*columns, strict=True)))
+        rows, start = list(zip(*columns, strict=True)), 0
+        incomplete = [position for position in self._computed_positions if MISSING in columns[position]]
+        # Each run of rows that leave the same columns to their computed defaults has its own INSERT.
+        runs = (list(run) for _, run in groupby(rows, lambda row: [row[each] is MISSING for each in incomplete]))
+        for part in runs if incomplete else [rows]:
+            self._write(lines[start : start + len(part)], part)
+            start += len(part)
+
+    def _insert(self, rows: Rows) -> int:
+        """Insert rows that are MISSING the same values, in one transaction."""
+        values = ["DEFAULT" if each is MISSING else "?" for each in rows[0]]
+        if "DEFAULT" in values:
+            rows = [tuple(each for each in row if each is not MISSING) for row in rows]
+        names = ", ".join(map(quote_name, self._insert_columns))
+        text = (
+            f"INSERT INTO {quote_name(self._table.name)} ({names}) OVERRIDING SYSTEM VALUE VALUES ({', '.join(values)})"
+        )
+        count: int = self._context.run(self._context.session.execute_many(text, rows))
+        return count
 
     def _write(self, lines: Sequence[int], rows: Rows) -> None:
         """Insert the rows in line order, rejecting bad ones. Raises errors that no row caused."""
@@ -139,7 +156,7 @@ class Loader:
             return
         self.ambiguous_lines = lines[0], lines[-1]
         try:
-            self.imported += self._context.run(self._context.session.execute_many(self._insert_sql, rows))
+            self.imported += self._insert(rows)
         except SqlError as error:
             if error.state != "40003":
                 self.ambiguous_lines = None
@@ -167,7 +184,7 @@ class Loader:
 
     def _reject_duplicates(self, lines: Sequence[int], rows: Rows) -> list[int]:
         """Reject the rows with a duplicate primary key, and return the positions of the others."""
-        if min(self._key_positions) < 0:
+        if any(each < 0 or rows[0][each] is MISSING for each in self._key_positions):
             return list(range(len(rows)))
         keys = [self._table.prefix + encode_tuple([row[each] for each in self._key_positions]) for row in rows]
         lookup_keys = [each for each in dict.fromkeys(keys) if not is_key_too_long(each)]

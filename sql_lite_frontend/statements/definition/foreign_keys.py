@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import FOREIGN_KEYS_MAX
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.operators import MemoryTracker
@@ -51,13 +52,23 @@ def add_foreign_key(table: Table, definition: ast.ForeignKeyDef, state: Transact
         definition.initially_deferred,
     )
     _check_actions(table, positions, key, location)
+    stored_name = yield from Schema(caching=False).spelling(state.transaction, parent_name)
+    parent = yield from _parent_of(table, replace(key, parent=stored_name), state.transaction)
+    key = key if parent is None else with_parent_spelling(key, parent)
     if enforces_foreign_keys(state):
-        parent = yield from _parent_of(table, key, state.transaction)
         if parent is not None:
             referenced_key(table, key, parent, location)
         elif kind := (yield from Schema(caching=False).kind_of(state.transaction, parent_name)):
             raise SqlError("42809", f"a foreign key cannot reference {kind} {parent_name}", location)
     return replace(table, foreign_keys=(*table.foreign_keys, key))
+
+
+def with_parent_spelling(key: ForeignKey, parent: Table) -> ForeignKey:
+    """Return the foreign key with the exact names of its parent table and columns."""
+    names = [each.name for each in parent.visible_columns]
+    return replace(
+        key, parent=parent.name, parent_columns=tuple(find_spelling(each, names) for each in key.parent_columns)
+    )
 
 
 def _check_actions(table: Table, positions: tuple[int, ...], key: ForeignKey, location: int) -> None:

@@ -3,6 +3,7 @@
 index_definition.py  the descriptor of a new index
 context.py      the state and the helpers that all of them share
 storage.py      new storage for a table or an index, and filling it
+spelling.py     names that are written in another case than they were defined in
 source_text.py  replacing names in stored SQL text
 views.py        CREATE VIEW, and keeping the meaning of views when their tables change
 removal.py      DROP, TRUNCATE and the deletion of all rows

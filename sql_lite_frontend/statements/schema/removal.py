@@ -9,13 +9,15 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Drop, Truncate
 from argosy.sql.statements.definition.foreign_keys import has_references
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
-from argosy.sql.statements.schema.context import SchemaContext, dependency_error
+from argosy.sql.statements.schema.context import CASCADE_HINT, SchemaContext, dependency_error
 from argosy.sql.statements.schema.storage import discard_storage, empty_table
 from argosy.sql.statements.schema.views import dependent_views, drop_view
 from argosy.sql.storage.catalog import ForeignKey, Index, Table
 from argosy.sql.storage.catalog_writes import delete_table
 from argosy.sql.storage.descriptors import Reference
 from argosy.sql.storage.key_encoding import table_prefix
+
+FOREIGN_KEYS_OFF_HINT = ", or run PRAGMA foreign_keys = OFF first if you will create the table again"
 
 
 def drop(context: SchemaContext, statement: Drop) -> Coro[None]:
@@ -70,7 +72,8 @@ def drop_references(
     """Drop foreign keys with `cascade`, and otherwise raise 2BP01 if there are any."""
     for child, key in references:
         if not cascade:
-            raise dependency_error(subject, f"foreign key {key.name} of table {child.name}", location)
+            hint = CASCADE_HINT + FOREIGN_KEYS_OFF_HINT * subject.startswith("drop table")
+            raise dependency_error(subject, f"foreign key {key.name} of table {child.name}", location, hint)
         table = yield from context.current(child)
         context.save(table, without_foreign_key(table, key))
 

@@ -1,6 +1,6 @@
 """Replacing names in stored SQL text. Everything else in the text stays as it was written."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from argosy.sql.parser import ast
@@ -41,9 +41,14 @@ def column_names(text: str) -> set[str]:
 
 def rename_at(text: str, locations: Iterable[int], name: str) -> str:
     """Replace the last part of the names at `locations`."""
+    return replace_names(text, dict.fromkeys(locations, name))
+
+
+def replace_names(text: str, names: Mapping[int, str]) -> str:
+    """Replace the last part of the name at each location."""
     tokens = tokenize(text)
-    last_tokens = (tokens[dotted_name(tokens, each)[-1]] for each in locations)
-    return _apply(text, ((each.start, each.end + 1, quote_identifier(name)) for each in last_tokens))
+    last_tokens = ((tokens[dotted_name(tokens, location)[-1]], name) for location, name in names.items())
+    return _apply(text, ((each.start, each.end + 1, quote_identifier(name)) for each, name in last_tokens))
 
 
 def rename_column(text: str, old: str, new: str) -> str:

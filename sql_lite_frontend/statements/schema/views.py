@@ -48,13 +48,26 @@ def create_view(context: SchemaContext, statement: changes.CreateView) -> Coro[N
     if old is None:
         _put(context, view, statement.text)
         return
-    kept = [(each.name, each.type) for each in columns[: len(old.columns)]]
-    if kept != [(each.name, each.type) for each in old.columns]:
+    keeps_types = not (_is_placeholder(statement.query) or _is_placeholder(parse_view_query(old.text)))
+    kept = [(each.name, keeps_types and each.type) for each in columns[: len(old.columns)]]
+    if kept != [(each.name, keeps_types and each.type) for each in old.columns]:
         message = f"the new query of view {name} must start with the columns of the old one, with the same types"
         raise SqlError("42P16", message, location, "drop the view and create it again")
     _put(context, replace(view, comment=old.comment), statement.text)
     if len(columns) > len(old.columns):
         yield from pin_dependents(context, name, {each.name: each.name for each in old.columns})
+    if not keeps_types:
+        yield from require_valid_views(context, name, f"replace view {name}", cascade=False)
+
+
+def _is_placeholder(query: Any) -> bool:
+    """Return whether a query selects only NULLs, like the one that pg_dump replaces once the primary keys exist.
+
+    Its types are those that PostgreSQL would compute, which can differ from Argosy's.
+    """
+    if not isinstance(query, ast.Select) or query.source is not None:
+        return False
+    return all(any(each.value is None for each in find_nodes(output, ast.Constant)) for output in query.outputs)
 
 
 def result_columns(query: QueryPlan, aliases: tuple[ast.Column, ...], location: int) -> tuple[Column, ...]:

@@ -45,7 +45,7 @@ from tests.sql.support.sync_session import expect_error
         ("SELECT ?", (float("nan"),), "NaN is not a valid REAL value; use NULL (None in Python)"),
         ("SELECT k FROM other.t", (), "schema other is not supported (line 1, column 15); there is one schema"),
         ("CREATE TABLE u (k INTEGER PRIMARY KEY, v TEXT[])", (), "; use a JSON array"),
-        ("CREATE TABLE u (k INTEGER PRIMARY KEY, v)", (), "column v has no type (line 1, column 40)"),
+        ("CREATE TABLE u (k INTEGER PRIMARY KEY, v MONEY)", (), "(line 1, column 40); use NUMERIC(10, 2)"),
         ("SELECT k FROM t WHERE k =", (), "incomplete clause or expression near '=' (line 1, column 25)"),
         (
             "SELECT 'a', -- '\n/* ' */ 'it's'",
@@ -53,7 +53,7 @@ from tests.sql.support.sync_session import expect_error
             "unterminated string, quoted name or comment (line 2, column 14); write '' for a single quote",
         ),
         ("SELECT k /* 'a'", (), "unterminated string, quoted name or comment (line 1, column 10)"),
-        ('SELECT Big FROM (SELECT 1 AS "Big") u', (), '; a name with upper-case letters needs double quotes: "Big"'),
+        ('SELECT Ä FROM (SELECT 1 AS "Ä") u', (), '; a name with upper-case letters needs double quotes: "Ä"'),
         (
             "SELECT k FROM T2",
             (),

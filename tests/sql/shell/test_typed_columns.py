@@ -72,3 +72,10 @@ def test_import_rejects_only_the_rows_that_exceed_a_declared_type(shell, sql, lo
 def test_splitter_knows_each_kind_of_quoting(text):
     statements = split_statements(read_lines(f"SELECT {text}; SELECT 2;"))
     assert [each.text for each in statements] == [f"SELECT {text}", "SELECT 2"]
+
+
+def test_json_row_without_a_field_gets_the_computed_default(shell, load):
+    shell.rows("CREATE TABLE d (id SERIAL PRIMARY KEY, made DATE NOT NULL DEFAULT CURRENT_DATE, v)")
+    rows = '{"id": 9, "made": "2001-01-01", "v": 1}\n{"v": "x"}\n{"id": 9}\n{"made": "2001-01-01"}\n'
+    assert ":3: rejected" in load("d.jsonl", rows, "d")
+    assert shell.rows("SELECT id, made > '2020-01-01', v FROM d") == [(1, True, "x"), (2, False, None), (9, False, 1)]

@@ -3,7 +3,8 @@
 A column in SQL's own format is converted in bulk, which is fast. Otherwise it is converted value by value.
 
 An empty CSV field is NULL. Empty text is NULL too, except in TEXT and BLOB columns. A key that a JSON object lacks is
-the column's default. A timestamp with a time zone is converted to UTC. A value that does not fit rejects its row.
+the column's default, or stays MISSING if the INSERT has to compute that.
+A timestamp with a time zone is converted to UTC. A value that does not fit rejects its row.
 """
 
 import base64
@@ -58,9 +59,12 @@ class ColumnConverter:
     def __init__(self, position: int, column: Column, column_format: ColumnFormat, typed: bool, null: str) -> None:
         self.position, self.column = position, column
         self._format, self._typed = column_format, typed
-        self._default = column_default(column).value
+        is_computed = column.has_default and not column.default
+        self._default = MISSING if is_computed else column_default(column).value
+        if isinstance(self._default, tuple):  # A value of type ANY.
+            self._default = self._default[1]
         self._special_values: dict[str, str | None] = dict.fromkeys(("", null, EMPTY_TEXT, QUOTED_NULL))
-        if column.type in (Type.TEXT, Type.BLOB):
+        if column.type in (Type.TEXT, Type.BLOB, Type.ANY):
             self._special_values |= {EMPTY_TEXT: "", QUOTED_NULL: null}
         self._rounding_reported = False
         self._fit = make_fit(column.declared, column.name) if column.declared else None
@@ -140,6 +144,8 @@ class ColumnConverter:
     def _convert_cell(self, raw: Any) -> Any:
         """Convert one value. Raises a `SqlError` that names the column."""
         column = self.column
+        if raw is MISSING and self._default is MISSING:
+            return MISSING
         try:
             value = self._default if raw is MISSING else None if raw is None else self._convert_value(raw)
             if value is not None and self._fit is not None:
@@ -157,6 +163,8 @@ class ColumnConverter:
         if isinstance(value, list | dict):
             return self._parse_text(_json_text(value))
         source_type = SQL_TYPES[type(value)]
+        if sql_type is Type.ANY:
+            return CASTS[sql_type](value)[1]
         if sql_type in (Type.TEXT, *JSON_TYPES):
             return to_text(value)
         if source_type in NUMBER_TYPES and sql_type in NUMBER_TYPES:
@@ -177,7 +185,7 @@ class ColumnConverter:
         sql_type = self.column.type
         try:
             text.encode()
-            if sql_type is Type.TEXT:
+            if sql_type in (Type.TEXT, Type.ANY):
                 return text
             if sql_type is Type.BLOB:
                 return base64.b64decode(text, validate=True) if self._typed else _parse_blob(text)

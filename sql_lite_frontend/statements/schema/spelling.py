@@ -1,0 +1,84 @@
+"""Names that are written in another case than the one that they were defined in.
+
+SQLite ignores case even in quotes, so its dumps create `[Album]` and insert into `Album`. A name that matches nothing
+therefore stands for the only name that differs from it in case. The catalog holds only exact names, so a schema change
+is respelled before it runs. IF EXISTS always means the exact name.
+"""
+
+from dataclasses import replace
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.lexical import find_spelling
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema import changes
+from argosy.sql.planner.stored.views import find_nodes, rewrite
+from argosy.sql.statements.definition.foreign_keys import with_parent_spelling
+from argosy.sql.statements.schema.context import SchemaContext
+from argosy.sql.statements.schema.source_text import replace_names
+from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.key_encoding import REFERENCES_PREFIX, prefix_end, references_prefix
+from argosy.txn.client.transaction import KvTransaction
+
+
+def with_stored_names(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[Any]:
+    """Return a query or a write with the exact names of its tables and views. Their aliases stay as written."""
+    names: dict[str, str] = {}
+    for each in find_nodes(statement, ast.TableName):
+        names[each.name] = yield from schema.spelling(transaction, each.name)
+
+    def respell(node: Any) -> ast.TableName | None:
+        return replace(node, name=names[node.name]) if isinstance(node, ast.TableName) else None
+
+    return rewrite(statement, respell) if any(old != new for old, new in names.items()) else statement
+
+
+def respelled_text(context: SchemaContext, statement: Any, text: str) -> Coro[str]:
+    """Return the text of a schema change with the exact names of the tables and the columns that it uses."""
+    edits: dict[int, str] = {}
+    name, names = "", list[str]()
+    for each in _existing_relations(statement):
+        if (name := (yield from context.schema.spelling(context.transaction, each.name))) != each.name:
+            edits[each.location] = name
+    uses: list[Any] = [statement] if isinstance(statement, changes.CreateIndex) else []
+    for each in find_nodes(statement, ast.CreateTable):
+        names += [column.name for column in each.columns]
+        uses += (each.primary_key, each.indexes, each.checks, *(key.columns for key in each.foreign_keys))
+        uses += [column.generated for column in each.columns]
+    if uses and name and (table := (yield from context.schema.table(context.transaction, name))):
+        names += [each.name for each in table.visible_columns]
+    for each in find_nodes(tuple(uses), ast.Column):
+        if each.name not in names and (name := find_spelling(each.name, names)) != each.name:
+            edits[each.location] = name
+    return replace_names(text, edits) if edits else text
+
+
+def _existing_relations(statement: Any) -> list[ast.TableName]:
+    """Return the names in a schema change that must belong to a table or a view."""
+    match statement:
+        case changes.CreateView() | changes.CreateTableAs():
+            return find_nodes(statement.query, ast.TableName)
+        case changes.CreateIndex():
+            return [statement.table]
+        case changes.Truncate():
+            return list(statement.tables)
+        case changes.Drop("table" | "view", names, False):
+            return list(names)
+        case changes.Alter("table" | "view", target, _, False):
+            return [target]
+    return []
+
+
+def adopt_references(context: SchemaContext, parent: Table) -> Coro[None]:
+    """Respell the foreign keys that have named a new table or its columns before it existed."""
+    transaction, prefix = context.transaction, references_prefix(parent.name).lower()
+    for key, child_name in (yield from transaction.scan(REFERENCES_PREFIX, prefix_end(REFERENCES_PREFIX))):
+        if not key.lower().startswith(prefix):
+            continue
+        child = yield from context.table(ast.TableName(child_name.decode(), ""))
+        keys = []
+        for each in child.foreign_keys:
+            is_meant = (yield from context.schema.spelling(transaction, each.parent)) == parent.name
+            keys.append(with_parent_spelling(each, parent) if is_meant else each)
+        if tuple(keys) != child.foreign_keys:
+            context.save(child, replace(child, foreign_keys=tuple(keys)))

@@ -1,0 +1,142 @@
+"""Tests that the dumps of PostgreSQL and SQLite load unchanged, and of the statements that scripts adapt."""
+
+import io
+import re
+import sqlite3
+from contextlib import closing, suppress
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+
+import argosy
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.values import to_text
+from argosy.sql.shell.script import run_script
+
+FIXTURES = Path(__file__).parent / "fixtures"
+
+
+@pytest.fixture
+def database(tmp_path):
+    with argosy.open(tmp_path / "one") as opened:
+        yield opened
+
+
+def load(shell, content, keep_going=False):
+    """Run a script as `-f` does, and return whether it succeeded and what it printed to standard error."""
+    content = content if isinstance(content, bytes) else content.encode()
+    before = len(shell.screen.err.getvalue())
+    succeeded = run_script(shell, io.TextIOWrapper(io.BytesIO(content), "utf-8-sig", newline=""), "dump", keep_going)
+    return succeeded, shell.screen.err.getvalue()[before:]
+
+
+def state_of(shell, statement):
+    with pytest.raises(SqlError) as raised:
+        shell.rows(statement)
+    return raised.value.state
+
+
+def cells(text):
+    """Split COPY's text format. Floats are compared by value, since their spelling differs."""
+
+    def cell(field):
+        with suppress(ArithmeticError):
+            return Decimal(field)
+        return field
+
+    return [list(map(cell, line.split("\t"))) for line in text.split("\n")[:-1]]
+
+
+@pytest.mark.parametrize(("name", "runs"), [("plain", 1), ("column_inserts", 1), ("clean_inserts", 2)])
+def test_pg_dump_loads_with_the_values_that_postgresql_prints(shell, name, runs):
+    messages = ""
+    for _ in range(runs):
+        succeeded, printed = load(shell, (FIXTURES / f"postgres_{name}.sql").read_bytes())
+        assert succeeded, printed
+        messages += printed
+    assert messages.count("Ownership and privilege statements are skipped") == 1
+    plain = (FIXTURES / "postgres_plain.sql").read_bytes().decode()
+    blocks = re.findall(r"^(COPY [^\n]*) FROM stdin;\n(.*?)^\\\.$", plain, re.MULTILINE | re.DOTALL)
+    assert len(blocks) == 6
+    for copy, rows in blocks:
+        before = len(shell.screen.out.getvalue())
+        assert shell.run_command(f"{copy} TO stdout") == "ok "
+        assert cells(shell.screen.out.getvalue()[before:].replace(".123000", ".123")) == cells(rows), copy
+    assert shell.rows("SELECT code, ships, water FROM fleet ORDER BY 1") == [
+        ("AKL  ", 2, "salt"),
+        ("HAM  ", 0, "sweet"),
+    ]
+    new = "INSERT INTO ship (home, tons) VALUES (2, 2) RETURNING id, ticket, kilos, crew, tag"
+    assert shell.rows(new) == [(12, 110, 2000, "happy", "none")]
+    for assignment, state in [
+        ("crew = 'x'", "23514"),
+        ("made = 1", "23514"),
+        ("tag = NULL", "23502"),
+        ("home = 9", "23503"),
+    ]:
+        assert state_of(shell, f"UPDATE ship SET {assignment}") == state
+
+
+def test_sqlite_dump_loads_with_the_values_of_its_source(shell):
+    succeeded, printed = load(shell, (FIXTURES / "sqlite_dump.sql").read_bytes())
+    assert succeeded, printed
+
+    def plain(value):
+        if isinstance(value, Decimal):
+            assert value == Decimal(repr(float(value)))
+            return float(value)
+        return value if isinstance(value, int | float | bytes | None) else to_text(value).replace(".125000", ".125")
+
+    with closing(sqlite3.connect(":memory:")) as source:
+        source.executescript((FIXTURES / "sqlite_source.sql").read_text(encoding="utf-8"))
+        queries = [f"SELECT * FROM {each} ORDER BY 1" for each in ("Album", "artist", "[order line]", "renamed")]
+        queries += [f"SELECT * FROM {each} ORDER BY 1" for each in ("titles", "summary", "untyped")]
+        queries.append("SELECT n, t, b, f, CAST(j AS TEXT), u, at FROM oddity ORDER BY 1")
+        for query in queries:
+            assert [tuple(map(plain, row)) for row in shell.rows(query)] == source.execute(query).fetchall(), query
+    assert shell.rows("INSERT INTO artist (name) VALUES ('new') RETURNING id") == [(4,)]
+    shell.rows("PRAGMA foreign_keys = ON")
+    assert state_of(shell, "UPDATE Album SET ArtistId = 9") == "23503"
+
+
+def test_floats_of_a_sqlite_dump_reach_a_numeric_column_as_they_were_written(shell):
+    script = "CREATE TABLE t (n NUMERIC, s TEXT);\nINSERT INTO t VALUES(-19.989999999999998436,'(0.10000000000000000555)');\n"
+    assert load(shell, f"PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n{script}COMMIT;\n")[0]
+    assert shell.rows("SELECT * FROM t") == [(Decimal("-19.99"), "(0.10000000000000000555)")]
+    assert load(shell, f"DROP TABLE t;\n{script}")[0]
+    assert shell.rows("SELECT n FROM t") == [(Decimal("-19.989999999999998436"),)]
+
+
+@pytest.mark.parametrize(
+    "definition",
+    [
+        "CREATE TRIGGER x AFTER INSERT ON t\n BEGIN\n SELECT CASE WHEN 1 THEN 2 END;\n DELETE FROM t; -- end\n END\n;",
+        "CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; DELETE FROM t; END;",
+        "CREATE FUNCTION f() RETURNS trigger AS $$ BEGIN DELETE FROM t; END $$ LANGUAGE plpgsql;",
+        "CREATE TRIGGER x BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION f();",
+    ],
+)
+def test_stored_code_is_refused_as_a_whole_and_the_rest_can_be_loaded(shell, definition):
+    script = (
+        f"BEGIN; CREATE TABLE t (n INT); INSERT INTO t VALUES (1);\n{definition}\nINSERT INTO t VALUES (2); COMMIT;"
+    )
+    succeeded, printed = load(shell, script, keep_going=True)
+    assert not succeeded and printed.count("ERROR") == 1 and "--keep-going" in printed
+    assert shell.rows("SELECT n FROM t") == [(1,), (2,)]
+
+
+def test_script_can_name_its_encoding(shell):
+    script = "SET client_encoding = 'LATIN1';\r\nCREATE TABLE t (s TEXT);\r\nCOPY t FROM stdin;\r\né\r\n\\.\r\n"
+    assert load(shell, f"{script}INSERT INTO t VALUES ('ß');".encode("latin-1")) == (True, "")
+    assert shell.rows("SELECT s FROM t") == [("é",), ("ß",)]
+
+
+def test_no_command_runs_while_a_dump_is_restricted(shell):
+    succeeded, printed = load(shell, "\\restrict a\n\\q\n\\unrestrict b\n\\unrestrict a\n\\dt\n", keep_going=True)
+    assert not succeeded and printed.count("ERROR") == 2 and not shell.quit_requested
+
+
+def test_only_the_database_that_the_script_creates_can_be_selected(shell):
+    succeeded, printed = load(shell, "DROP DATABASE IF EXISTS a;\nCREATE DATABASE a;\n\\c a;\n\\c b\n")
+    assert not succeeded and printed.count("NOTICE") == 1 and "dump:4: ERROR" in printed

@@ -5,6 +5,7 @@ Otherwise each batch is a transaction.
 """
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.copying.decoder import RowDecoder
@@ -111,6 +112,8 @@ class InlineCopy:
             session.state.rollback_to(SAVEPOINT)
             session.state.release(SAVEPOINT)
         else:
+            with suppress(SqlError):  # The statement also removes the rows that were stored, but Ctrl-C cancels it.
+                self._execute("ROLLBACK")
             session.rollback()
         if self._committed:
             rows = format_row_count(self._committed)

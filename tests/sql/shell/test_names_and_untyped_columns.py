@@ -16,7 +16,8 @@ def test_name_that_matches_nothing_matches_in_another_case(shell):
     assert run_script(
         shell,
         """
-        CREATE TABLE [Item] ([Id] INTEGER, [Shelf] INT REFERENCES shelf (ID), Price INT, PRIMARY KEY (id), CHECK (id > 0));
+        CREATE TABLE [Item] ([Id] INTEGER, [Shelf] INT REFERENCES shelf (ID), Price INT,
+            PRIMARY KEY (id), CHECK (id > 0));
         CREATE TABLE "Shelf" ("Id" INTEGER PRIMARY KEY);
         CREATE UNIQUE INDEX by_shelf ON item (abs(shelf)) WHERE "PRICE" > 0;
         CREATE VIEW [Stock] AS SELECT item.*, shelf.id AS [Place] FROM item JOIN shelf USING (id);

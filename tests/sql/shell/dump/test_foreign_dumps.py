@@ -101,7 +101,8 @@ def test_sqlite_dump_loads_with_the_values_of_its_source(shell):
 
 
 def test_floats_of_a_sqlite_dump_reach_a_numeric_column_as_they_were_written(shell):
-    script = "CREATE TABLE t (n NUMERIC, s TEXT);\nINSERT INTO t VALUES(-19.989999999999998436,'(0.10000000000000000555)');\n"
+    script = "CREATE TABLE t (n NUMERIC, s TEXT);\n"
+    script += "INSERT INTO t VALUES(-19.989999999999998436,'(0.10000000000000000555)');\n"
     assert load(shell, f"PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n{script}COMMIT;\n")[0]
     assert shell.rows("SELECT * FROM t") == [(Decimal("-19.99"), "(0.10000000000000000555)")]
     assert load(shell, f"DROP TABLE t;\n{script}")[0]
@@ -140,3 +141,7 @@ def test_no_command_runs_while_a_dump_is_restricted(shell):
 def test_only_the_database_that_the_script_creates_can_be_selected(shell):
     succeeded, printed = load(shell, "DROP DATABASE IF EXISTS a;\nCREATE DATABASE a;\n\\c a;\n\\c b\n")
     assert not succeeded and printed.count("NOTICE") == 1 and "dump:4: ERROR" in printed
+
+
+def test_rename_of_a_column_called_owner_is_not_skipped(shell):
+    assert load(shell, "CREATE TABLE t (owner INT); ALTER TABLE t RENAME owner TO boss; SELECT boss FROM t") == (True, "")

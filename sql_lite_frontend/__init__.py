@@ -41,6 +41,7 @@ Sub-packages
     executor     operators that read and write rows: joins, windows, recursion, spilling and foreign keys
     pushdown     the programs that nodes run for a scan; it needs neither the parser nor the planner
     storage      the catalog, counters, unpublished storage, and the encodings of keys, rows and index entries
+    copying      PostgreSQL's text and CSV formats for COPY
     statements   CREATE, ALTER, DROP and TRUNCATE for tables, indexes, views and sequences; SET, EXPLAIN and SHOW
     session      sessions, transaction control, savepoints and results
     shell        the interactive shell, `argosy sql`, with import, export, COPY and dumps

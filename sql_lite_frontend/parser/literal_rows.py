@@ -42,11 +42,12 @@ _CELLS_MAX = min(EXPRESSION_NODES_MAX // 2, (TOKENS_MAX - HEAD_CHARS_MAX) // 5)
 def parse_literal_insert(text: str, parse: Callable[[str], Any]) -> ast.Insert | None:
     """Return the AST if the text is an INSERT of plain literals. `parse` parses any statement, and should cache."""
     head = _HEAD.match(text, 0, HEAD_CHARS_MAX)
+    if head is None:
+        return None
     try:
-        rows = None if head is None else _read_rows(text, head.end())
-        if head is None or rows is None:
-            return None
         check_text(text)
+        if (rows := _read_rows(text, head.end())) is None:
+            return None
         template = parse(head[0] + "?)")
     except SqlError:
         return None

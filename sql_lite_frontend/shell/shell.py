@@ -13,6 +13,7 @@ from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import strip_comments
+from argosy.sql.parser.schema import changes
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell import meta_commands
@@ -193,6 +194,8 @@ def command_tag(statement: Any) -> str:
     """Return the statement's name for the status line, such as `CREATE TABLE`. It derives from the AST class name."""
     if isinstance(statement, ast.TransactionStmt):
         return statement.action.upper()
+    if isinstance(statement, changes.Drop | changes.Alter):
+        return f"{type(statement).__name__} {statement.kind}".upper()
     if isinstance(statement, ast.RollbackTo | ast.SetTransaction):
         return "ROLLBACK" if isinstance(statement, ast.RollbackTo) else "SET"
     return re.sub(r"(?<!^)(?=[A-Z])", " ", type(statement).__name__).upper()

@@ -295,6 +295,8 @@ class TableElements:
         reader, name, location = self._reader, column.name, column.location
         word, start = reader.peek(), reader.index
         if reader.at_end or word in (*COLUMN_CONSTRAINT_WORDS, ",", ")"):
+            if reader.peek(-1) in COLUMN_CONSTRAINT_WORDS:
+                raise SqlError("42601", f"expected a column name near {reader.peek(-1)}", location)
             return ast.ColumnDef(name, Type.ANY, False, None, location=location)
         if word in SERIAL_TYPES:
             reader.index += 1

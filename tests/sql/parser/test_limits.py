@@ -121,7 +121,7 @@ def test_with_query_counts_at_each_use():
         ("CREATE TABLE t (a INTEGER DEFAULT ?)", "a parameter in DEFAULT", (1, 35)),
         ("CREATE TABLE t (a INTEGER DEFAULT (SELECT 1))", "a subquery in DEFAULT", (1, 43)),
         ("CREATE MATERIALIZED VIEW v AS SELECT 1", "CREATE MATERIALIZED VIEW", (1, 8)),
-        ("CREATE INDEX i ON t (a COLLATE nocase)", "COLLATE nocase in an index", (1, 38)),
+        ("CREATE INDEX i ON t (a COLLATE german)", "COLLATE german in an index", (1, 38)),
         ("CREATE INDEX i ON t (a) NULLS NOT DISTINCT", "NULLS NOT DISTINCT", (1, 25)),
         ("CREATE TABLE t (a INTEGER PRIMARY KEY DEFERRABLE)", "DEFERRABLE in a PRIMARY KEY", (1, 39)),
         ("CREATE TABLE t (a INTEGER, PRIMARY KEY (a) DEFERRABLE)", "DEFERRABLE in a PRIMARY KEY", (1, 44)),

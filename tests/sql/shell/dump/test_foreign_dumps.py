@@ -144,4 +144,7 @@ def test_only_the_database_that_the_script_creates_can_be_selected(shell):
 
 
 def test_rename_of_a_column_called_owner_is_not_skipped(shell):
-    assert load(shell, "CREATE TABLE t (owner INT); ALTER TABLE t RENAME owner TO boss; SELECT boss FROM t") == (True, "")
+    assert load(shell, "CREATE TABLE t (owner INT); ALTER TABLE t RENAME owner TO boss; SELECT boss FROM t") == (
+        True,
+        "",
+    )

@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test soak fuzz chaos compiled test-compiled check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo test soak fuzz chaos compiled test-compiled test-sqlalchemy check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -23,6 +23,7 @@ help:
 	@echo "make bench-full     Run the same benchmarks and the long ones (up to an hour)."
 	@echo "make compiled       Build a faster, compiled Argosy in build/compiled. Needs a C compiler."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
+	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
 $(READY): pyproject.toml
@@ -36,6 +37,11 @@ demo: $(READY)
 # Three workers suit two cores, because some tests mostly wait for node processes while others are CPU-bound.
 test: $(READY)
 	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal $(TESTS)
+
+# SQLAlchemy's pytest plugin takes over collection, so its suite has a run and a configuration of its own.
+test-sqlalchemy: $(READY)
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
+		$(BIN)/python -m pytest tests/sqlalchemy_suite --dburi "argosy:///$$directory/data" $(TESTS)
 
 MINUTES ?= 10
 soak: $(READY)

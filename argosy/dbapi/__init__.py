@@ -54,8 +54,7 @@ Limitations
 - There is no async variant, because PEP 249 defines none.
 - The optional `callproc` and `nextset` are not provided. Neither are sqlite3's `executescript`, row factories and
   adapters.
-- There is no TIME type, so a `Time` parameter is rejected. pandas timestamps lose their nanoseconds.
-- `lastrowid` is always None, because rows have no ids.
+- pandas timestamps lose their nanoseconds.
 - One `executemany` call is one transaction, and is subject to the transaction size limits.
 
 Modules
@@ -64,6 +63,7 @@ Modules
 - `directories`: the data directories that connections have open.
 - `errors`: the exception classes, and the mapping from SQLSTATE codes to them.
 - `lock`: the lock that serializes calls from threads, signal handlers and finalizers.
+- `memory`: an in-memory database that the connections of a pool share.
 - `types`: type objects and constructors.
 """
 

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 import zipfile
+from importlib.metadata import PathDistribution
 from pathlib import Path
 
 import pytest
@@ -57,6 +58,10 @@ def test_wheel_works_beside_user_modules_and_keeps_the_old_commands(installed, t
 
     assert run_python(installed, tmp_path, "-m", "bench", "--help").startswith("Usage: argosy bench")
     assert "docs/sql.md" in run_python(installed, tmp_path, "-m", "pydoc", "sql_lite_frontend")
+
+    (metadata,) = installed.glob("*.dist-info")
+    dialects = PathDistribution(metadata).entry_points.select(group="sqlalchemy.dialects")
+    assert {each.name: each.load().name for each in dialects} == {"argosy": "argosy", "argosy.dbapi": "argosy"}
 
     for name in LINKED_FOLDERS:
         (tmp_path / f"{name}.py").write_text(f"raise SystemExit('imported the user module {name}')")

@@ -48,6 +48,8 @@ OUTSIDE = {
     "COORDINATION_SPACE": "a reserved key space",
     "RECORD_KIND": "a row kind whose position the storage format fixes",
 }
+# SQLAlchemy and Alembic use the classes in this package, and find their methods and attributes by name.
+PLUGIN_PACKAGE = "argosy/sqlalchemy/"
 
 
 def dead_code(root: Path) -> list[str]:
@@ -57,6 +59,8 @@ def dead_code(root: Path) -> list[str]:
     findings = []
     for item in vulture.get_unused_code(min_confidence=CONFIDENCE):
         name = Path(item.filename).resolve().relative_to(root.resolve()).as_posix()
+        if name.startswith(PLUGIN_PACKAGE) and item.typ in ("class", "method", "attribute", "variable"):
+            continue
         if not name.startswith("tests/") and not _is_empty_coroutine(Path(item.filename), item.first_lineno):
             findings.append(f"{name}:{item.first_lineno}: {item.message}")
     return findings

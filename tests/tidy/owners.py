@@ -47,6 +47,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/parser/conversion.py",
         "sql_lite_frontend/parser/dialect/*",
     ),
+    "sqlalchemy": ("argosy/sqlalchemy/*",),
+    "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
     "mypy_extensions": ("node/*", "ranges/*", "txn/*"),
     "setuptools": ("argosy/building/*",),

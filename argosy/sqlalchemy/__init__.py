@@ -1,0 +1,29 @@
+"""A SQLAlchemy 2 dialect over `argosy.dbapi`. It needs the `sqlalchemy` extra.
+
+    engine = sqlalchemy.create_engine("argosy:///dir")           # an embedded node
+    engine = sqlalchemy.create_engine("argosy://10.0.0.1:4480")  # a client of a cluster
+
+SQLAlchemy finds the dialect through an entry point, so a program needs this package only for `insert`, which has the
+ON CONFLICT clauses. `docs/sql/sqlalchemy.md` describes the URLs, the types and the differences from other databases.
+
+Modules
+-------
+- `dialect`: the dialect's capabilities, connections, isolation levels and cursors.
+- `urls`: the translation of a URL into the arguments of `dbapi.connect`.
+- `compiler`: the SQL text of names, queries and writes.
+- `ddl`: the SQL text of column types and schema changes.
+- `types`: conversions of parameters, literals and results.
+- `reflection`: the inspection methods, which read SHOW CATALOG.
+- `migrations`: the implementation that Alembic needs for each dialect.
+"""
+
+try:
+    from sqlalchemy.dialects.postgresql import JSONB, insert
+except ImportError as error:
+    raise ImportError(
+        "the dialect requires SQLAlchemy 2: run pip install '.[sqlalchemy]' in a clone of Argosy"
+    ) from error
+
+from argosy.sqlalchemy.dialect import ArgosyDialect
+
+__all__ = ["JSONB", "ArgosyDialect", "insert"]

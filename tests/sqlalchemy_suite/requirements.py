@@ -28,7 +28,7 @@ PRESENT = """
     views window_functions window_range window_range_non_numeric window_range_numeric
 """.split()  # noqa: SIM905
 
-# Each feature that docs/sql.md or docs/sql/types.md lists as not supported, with the requirements that need it.
+# Each feature that the SQL reference documents as absent, with the requirements that need it.
 ABSENT = {
     "Argosy has no schemas": "schemas schema_create_delete cross_schema_fk_reflection default_schema_name_switch",
     "Argosy has no temporary tables": "temporary_tables temp_table_reflection temp_table_names has_temp_table "
@@ -39,6 +39,9 @@ ABSENT = {
     "REAL has no infinity": "infinity_floats",
     "a column has no collation but code point order": "column_collation_reflection",
     "FETCH has neither PERCENT nor WITH TIES": "fetch_percent fetch_ties fetch_offset_with_options",
+    "a table needs a column": "reflect_tables_no_columns",
+    "a generated column is always stored": "computed_columns_virtual",
+    "the driver is synchronous": "async_dialect",
     "WITH cannot contain writes": "ctes_on_dml",
     "Argosy has no prepared transactions": "two_phase_transactions",
 }

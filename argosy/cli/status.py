@@ -11,7 +11,7 @@ from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.hot_spots import describe_hot_spot
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
-from argosy.cli.upgrade import describe_upgrade, upgrade_json
+from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
 from argosy.node.base.terminal import format_groups
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state

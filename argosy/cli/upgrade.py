@@ -1,15 +1,14 @@
 """The command `argosy upgrade`, which shows, holds and finalizes the cluster version."""
 
-from typing import Any
-
 import click
 
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.options import cluster_options
+from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
-from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, HoldUpgrade, UpgradeStatus
+from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, HoldUpgrade
 from argosy.runtime import remote
 
 FINALIZE_SECONDS = 30.0
@@ -93,38 +92,3 @@ def _print(session: AdminSession, cluster: ClusterStatusResponse) -> None:
     else:
         current = f"cluster version {cluster.upgrade.version}: no upgrade is in progress"
         click.echo(describe_upgrade(cluster.upgrade) or current)
-
-
-def describe_upgrade(upgrade: UpgradeStatus) -> str:
-    """Return a line about an upgrade or a hold with the next step, or an empty string if there is neither."""
-    current, outdated = f"cluster version {upgrade.version}", upgrade.outdated_nodes()
-    if upgrade.target > upgrade.version:
-        nodes = output.format_ids("node", upgrade.awaited_nodes())
-        return f"{current} is rising to {upgrade.target}, and waits for {nodes} to run the new release"
-    if outdated:
-        then = "it is held" if upgrade.held else "it rises after that, unless you run `argosy upgrade hold`"
-        nodes = output.format_ids("node", outdated)
-        return f"mixed releases at {current}: version {upgrade.available} needs an upgrade of {nodes}; {then}"
-    if upgrade.available > upgrade.version:
-        return (
-            f"{current} is held, and all nodes support version {upgrade.available}; run `argosy upgrade finalize`, or "
-            "roll the nodes back"
-        )
-    return f"{current} is held until `argosy upgrade finalize`" if upgrade.held else ""
-
-
-def upgrade_json(cluster: ClusterStatusResponse) -> dict[str, Any]:
-    """Return the output of `argosy upgrade`, which is also the key `upgrade` of `argosy status`."""
-    upgrade = cluster.upgrade
-    return {
-        "version": upgrade.version,
-        "target": upgrade.target,
-        "available": upgrade.available,
-        "held": upgrade.held,
-        "outdated": upgrade.outdated_nodes(),
-        "awaited": upgrade.awaited_nodes(),
-        "nodes": [
-            {"node": node, "lowest": each.lowest, "highest": each.highest, "silent": node in cluster.suspect_nodes}
-            for node, each in upgrade.nodes
-        ],
-    }

@@ -80,6 +80,10 @@ def validate_options(options: NodeOptions) -> None:
         raise NodeError(str(error)) from error
 
 
+def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
+    return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions)
+
+
 class LocalNode:
     """An open node. One driver runs its `event_loop`; call `close` after that driver has stopped.
 
@@ -163,9 +167,7 @@ class LocalNode:
             save_pd_members,
             options.retention,
             busy_seconds=lambda: self.event_loop.busy_seconds,
-            versions=VersionGate(
-                CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions
-            ),
+            versions=_version_gate(stored, directory),
         )
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_superseding_address(directory))

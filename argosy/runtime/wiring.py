@@ -127,8 +127,7 @@ def build_store(
     sources = MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds)
     services |= TurnEndpoint(lambda: store).services() | MonitoringEndpoint(lambda: store, sources).services()
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
-    hooks = _store_hooks(lambda: store, router, make_machine, services)
-    hooks.versions = versions or hooks.versions
+    hooks = _store_hooks(lambda: store, router, make_machine, services, versions or VersionGate())
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     replicas = LocalReplicas(store, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
     _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds, hooks.versions))
@@ -140,12 +139,14 @@ def _store_hooks(
     router: Router,
     make_machine: Callable[[int, bytes, StateStorePort], StateMachine],
     services: Mapping[type, Callable[[Request], Coro[Any]]],
+    versions: VersionGate,
 ) -> StoreHooks:
     """Return the hooks of a store. `store` returns that store, which is built after them."""
     hooks = StoreHooks(
         make_machine, services, router.get_timestamps, lambda: _local_timestamp(store(), router), router.range_cache
     )
     hooks.create_authority = lambda: _start_authority(store(), router)
+    hooks.versions = versions
     return hooks
 
 

@@ -8,6 +8,7 @@ output.py        tables, sizes and durations
 progress.py      progress of long work
 notation.py      keys and values as text or hexadecimal
 json_output.py   the `--json` serializers
+upgrade_status.py  the state of an upgrade, as text and JSON
 supervised.py    a child command that runs while a lock is held
 streams.py       closed or full output streams
 event_log.py     the names and the rate limit of cluster events in the log

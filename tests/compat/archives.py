@@ -75,6 +75,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
         for node in NODES:
             cluster.start(node, listen=f"{RECORDING_HOST}:{RECORDING_PORT + node}")
         cluster.retry("rules", "--merge-bytes", 0)
+        cluster.retry("auth", "user", "add", *dataset7.USER_ARGUMENTS)
         for key in dataset.SPLIT_KEYS:
             cluster.retry("split", key)
         cluster.wait_until_replicated()

@@ -11,6 +11,8 @@ from argosy import dbapi
 
 FIRST_FORMAT = 7
 YEAR_SECONDS = 365 * 86_400
+USER_ARGUMENTS = ("shop", "--role", "write", "--prefix", "shop/")  # only in the archives of clusters
+USERS = [{"name": "shop", "has_password": False, "roles": [{"role": "write", "scope": "prefix", "prefix": "shop/"}]}]
 LONG_TEXT = "long " * 200
 TYPED_ROW = (
     UUID(int=7),

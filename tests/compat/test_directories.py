@@ -39,9 +39,11 @@ def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
             cluster.start(node)
         cluster.wait_until_replicated()
         assert set(dataset.SPLIT_KEYS) <= {each["start"] for each in cluster.retry("ranges")}
-        assert cluster.retry("rules")["merge_bytes"] == 0
+        rules, is_recent = cluster.retry("rules"), version >= dataset7.FIRST_FORMAT
+        assert (rules["merge_bytes"], rules["balance_load"]) == (0, is_recent)
+        assert cluster.retry("auth", "status")["users"] == (dataset7.USERS if is_recent else [])
         with argosy.connect(cluster.address) as db:
-            if version >= dataset7.FIRST_FORMAT:
+            if is_recent:
                 dataset7.verify_and_remove_keys(db)
             dataset.verify(db, dataset.expected_keys(), dataset.expected_things())
             expected = dataset.modify(db)

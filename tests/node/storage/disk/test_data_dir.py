@@ -152,7 +152,7 @@ def test_unsupported_format_version_is_rejected(
     with monkeypatch.context() as other:
         other.setattr(data_dir, "FORMAT_VERSION", version)
         create_data_dir(path, IDENTITY)
-    supported_versions = f"{data_dir.FORMAT_VERSION_MIN} to 6"
+    supported_versions = f"{data_dir.FORMAT_VERSION_MIN} to 7"
     message = f"format version {version}, but this version of Argosy supports {supported_versions}: use {advice}"
     with pytest.raises(DirectoryError, match=message):
         open_data_dir(path)

@@ -209,7 +209,7 @@ def _lenient_decoder(cls: type[Message], only_empty: bool) -> Callable[[bytes | 
 def _lenient_type(hint: Any, only_empty: bool) -> Any:
     """Return a copy of a type in which every message accepts further fields: any, or only empty ones."""
     origin, arguments = get_origin(hint), get_args(hint)
-    if origin in (tuple, Annotated, Union, UnionType):
+    if origin in (tuple, list, dict, Annotated, Union, UnionType):
         generic: Any = Union if origin is UnionType else origin
         return generic[tuple(_lenient_type(each, only_empty) for each in arguments)]
     if not isinstance(hint, type) or not issubclass(hint, Message):

@@ -79,6 +79,8 @@ def typed(rng: Random, kind: inspect.Type) -> Any:
             return several(rng, lambda: typed(rng, kind.item_type), 3)
         case inspect.ListType():
             return list(several(rng, lambda: typed(rng, kind.item_type), 3))
+        case inspect.DictType():
+            return dict(several(rng, lambda: (typed(rng, kind.key_type), typed(rng, kind.value_type)), 3))
         case inspect.TupleType():
             return tuple(typed(rng, each) for each in kind.item_types)
         case inspect.StructType() | inspect.NamedTupleType() | inspect.DataclassType():

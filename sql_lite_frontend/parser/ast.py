@@ -1,7 +1,7 @@
 """The abstract syntax tree: statements and expressions as written, before name resolution.
 
 `location` is a node's offset in the statement text, or -1 if unknown. The statements that control a transaction or a
-session are defined in utility/session_ast.py.
+session are defined in sql_lite_frontend/parser/utility/session_ast.py.
 """
 
 from dataclasses import dataclass

@@ -25,6 +25,9 @@ SECTION_MODULES = {
     "elasticity": "scaling",
     "simulated": "scaling",
     "scale": "scaling",
+    "skew": "stress",
+    "contention": "stress",
+    "bulk": "stress",
 }
 SECTION_NAMES = tuple(SECTION_MODULES)
 

@@ -130,7 +130,7 @@ def test_holder_that_does_not_commit_delays_the_others_only_briefly(ending):
             elif ending != "writes nothing":
                 if ending == "is cancelled":
                     scope.cancel()
-                await trio.sleep(5)
+                await cluster.run_for(5)
 
         async def other():
             await load.wait_for_commits(20)
@@ -168,7 +168,7 @@ async def test_slow_transaction_is_not_starved_by_ones_that_never_queue(cluster,
 
     async def slow(tx):
         await load.increment(tx)
-        await trio.sleep(0.1)
+        await cluster.run_for(0.1)
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(overtake)

@@ -42,12 +42,28 @@ def _number_processor(number_type: Any) -> Processor:
     return to_decimal
 
 
+def _from_text(convert: Processor) -> Processor:
+    """Return a function that accepts a number as text, such as the id in a request's path, as other drivers do."""
+    return lambda value: convert(value) if isinstance(value, str) else value
+
+
+class _Integer(types.Integer):
+    def bind_processor(self, dialect: Dialect) -> Processor:
+        return _from_text(int)
+
+
 class _Numeric(types.Numeric[Any]):
+    def bind_processor(self, dialect: Dialect) -> Processor:
+        return _from_text(Decimal)
+
     def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
         return _number_processor(self)
 
 
 class _Float(types.Float[Any]):
+    def bind_processor(self, dialect: Dialect) -> Processor:
+        return _from_text(float)
+
     def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
         return _number_processor(self)
 
@@ -91,6 +107,7 @@ def _format_path(steps: Sequence[str | int]) -> str:
 
 
 IMPLEMENTATIONS: dict[type[types.TypeEngine[Any]], type[types.TypeEngine[Any]]] = {
+    types.Integer: _Integer,
     types.Numeric: _Numeric,
     types.Float: _Float,
     types.Date: _Date,

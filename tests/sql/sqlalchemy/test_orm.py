@@ -61,6 +61,18 @@ def test_relationships_and_generated_keys(session):
     assert session.query(Book).count() == 0
 
 
+def test_a_key_can_be_given_as_text(session):
+    assert session.get(Book, "2").title == "second"
+
+
+def test_grouped_and_distinct_expressions_can_contain_values(session):
+    for length, expected in ((1, "s"), (2, "se")):  # The second statements come from SQLAlchemy's cache.
+        selected, repeated = (sa.func.substr(Book.title, 1, length) for _ in range(2))
+        query = sa.select(selected).where(Book.id > 1)
+        assert session.scalars(query.group_by(repeated).having(sa.func.count() > -sa.literal(-0.5))).all() == [expected]
+        assert session.scalars(query.distinct().order_by(repeated)).all() == [expected]
+
+
 def test_a_savepoint_undoes_only_its_block(session):
     session.add(Author(name="kept"))
     with pytest.raises(sa.exc.IntegrityError), session.begin_nested():

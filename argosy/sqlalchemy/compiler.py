@@ -4,6 +4,8 @@ Argosy accepts PostgreSQL's spelling of upserts, JSON operators, regular express
 so the statement compiler extends SQLAlchemy's compiler for PostgreSQL.
 """
 
+# mypy: allow-untyped-calls
+
 import re
 from collections.abc import Iterable
 from typing import Any

@@ -1,5 +1,7 @@
 """The SQL text of column types and schema changes."""
 
+# mypy: allow-untyped-calls
+
 from typing import Any
 
 from sqlalchemy import Column, Index, Sequence, text, types

@@ -2,7 +2,7 @@
 
 import sys
 from importlib import import_module
-from typing import Any, ClassVar
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from sqlalchemy import URL, Engine, Index, event, util
@@ -77,7 +77,7 @@ class ArgosyDialect(ReflectingDialect):
     preparer = ArgosyIdentifierPreparer
     execution_ctx_cls = ArgosyExecutionContext
     colspecs = IMPLEMENTATIONS
-    construct_arguments: ClassVar[Any] = [(Index, {"where": None, "include": None})]
+    construct_arguments = [(Index, {"where": None, "include": None})]  # noqa: RUF012
 
     supports_statement_cache = supports_server_side_cursors = True
     supports_schemas = False

@@ -186,7 +186,7 @@ def _column_type(column: Document) -> Any:
     name, _, rest = column["type"].partition("(")
     sizes = [int(each) for each in re.findall(r"\d+", rest)]
     if name.startswith("INTERVAL "):
-        return postgresql.INTERVAL(*sizes, fields=name.removeprefix("INTERVAL "))
+        return postgresql.INTERVAL(sizes[0] if sizes else None, name.removeprefix("INTERVAL "))
     if name not in _TYPES:  # A view can have a column of NULLs, or of mixed JSON values.
         util.warn(f"column {column['name']!r} has the type {name}, which SQLAlchemy does not know")
         return types.NULLTYPE

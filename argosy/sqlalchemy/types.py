@@ -87,7 +87,7 @@ class _Binary(_TypedLiteral, types.LargeBinary):
 
 class _Interval(_TypedLiteral, postgresql.INTERVAL):
     @classmethod
-    def adapt_emulated_to_native(cls, interval: Any, **_: Any) -> "_Interval":
+    def adapt_emulated_to_native(cls, interval: Any, **kw: Any) -> "_Interval":  # type: ignore[override]
         return cls(precision=interval.second_precision)
 
 

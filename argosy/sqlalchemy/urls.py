@@ -1,6 +1,6 @@
 """The translation of a SQLAlchemy URL into the arguments of `dbapi.connect`."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +43,7 @@ def connect_arguments(url: URL) -> tuple[str | Path | list[str], dict[str, Any]]
     return addresses, options
 
 
-def _option(name: str, values: tuple[str, ...]) -> object:
+def _option(name: str, values: Sequence[str]) -> object:
     if name not in _OPTIONS:
         raise exc.ArgumentError(f"unknown URL option {name!r}; the options are host, {', '.join(_OPTIONS)}")
     if len(values) > 1:

@@ -13,7 +13,17 @@ import argosy
 from argosy.cli import main
 from tests.argosy.runtime.test_remote import address_of
 
-CLIENT_COMMANDS = sorted(main.commands.keys() - {"start", "dev", "recover", "cert", "bench", "demo"})
+NOT_CLIENTS = {"start", "dev", "recover", "cert", "bench", "demo", "compact", "backup list", "backup verify"}
+
+
+def client_commands(group, words=()):
+    """Yield the words and the command of everything that contacts a cluster, also inside groups."""
+    for name, command in sorted(getattr(group, "commands", {}).items()):
+        if " ".join((*words, name)) not in NOT_CLIENTS:
+            if command.params or not hasattr(command, "commands"):
+                yield pytest.param((*words, name), command, id=" ".join((*words, name)))
+            else:
+                yield from client_commands(command, (*words, name))
 
 
 @pytest.fixture
@@ -23,10 +33,10 @@ def refusing_address():
         yield f"127.0.0.1:{unlistening.getsockname()[1]}"
 
 
-@pytest.mark.parametrize("name", CLIENT_COMMANDS)
-def test_every_client_command_accepts_both_spellings_and_shows_one(name):
-    assert {"--at", "--connect", "--data"} <= {each for option in main.commands[name].params for each in option.opts}
-    words = CliRunner().invoke(main, [name, "--help"]).output.split()
+@pytest.mark.parametrize(("path", "command"), list(client_commands(main)))
+def test_every_client_command_accepts_both_spellings_and_shows_one(path, command):
+    assert {"--at", "--connect", "--data"} <= {each for option in command.params for each in option.opts}
+    words = CliRunner().invoke(main, [*path, "--help"]).output.split()
     assert "--connect" in words
     assert "--at" not in words
 

@@ -29,6 +29,7 @@ from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.merge import resolve_merge, run_merge
+from argosy.ranges.placement.controller.repeats import RepeatedRequests
 from argosy.ranges.placement.metadata.format import PendingMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
@@ -77,6 +78,7 @@ class OperatorController:
     def __init__(self, router: Router) -> None:
         self._router = router
         self._decommissioner = Decommissioner()
+        self._repeats = RepeatedRequests()
         self._context: LeaderContext | None = None
 
     @property
@@ -110,11 +112,14 @@ class OperatorController:
         context = self.context
         if context is None:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
-        if isinstance(request.message, GetNodePlan | AdminNodeOperation):
-            return (yield from self._decommissioner.handle(context, request.message))
-        operator = to_operator(
-            context.catalog, cast(AdminSplit | AdminMerge | MoveReplica | MoveLeader, request.message)
-        )
+        message = request.message
+        if isinstance(message, GetNodePlan):
+            return (yield from self._decommissioner.handle(context, message))
+        if self._repeats.is_repeat(context, message):
+            return (yield from self._repeats.wait_for_reply(context, message))
+        if isinstance(message, AdminNodeOperation):
+            return (yield from self._repeats.execute(context, message, self._decommissioner.handle(context, message)))
+        operator = to_operator(context.catalog, cast(AdminSplit | AdminMerge | MoveReplica | MoveLeader, message))
         if operator is None:
             return Done()
         if isinstance(operator, Refused):
@@ -124,6 +129,12 @@ class OperatorController:
                 return Refused(
                     f"range {group_id} is being changed or has just been changed; try again in a few seconds", True
                 )
+        # The catalog shows a split or a merge at once, but a move only in the course of its cooldown.
+        keep_seconds = COOLDOWN_SECONDS if isinstance(message, MoveReplica | MoveLeader) else 0.0
+        action = self._execute_and_reply(context, operator)
+        return (yield from self._repeats.execute(context, message, action, keep_seconds))
+
+    def _execute_and_reply(self, context: LeaderContext, operator: Operator) -> Coro[Done | Refused]:
         if (yield from self.execute(context, operator)):
             return Done()
         return Refused(

@@ -67,6 +67,7 @@ LOAD_SPLIT_MIN_FRACTION = 0.25  # a range that puts less pressure on a node is n
 LOAD_SETTLE_SECONDS_MAX = 15.0  # the longest wait for the operators on warm ranges to end
 LOAD_HOLD_SECONDS = 10.0  # after a range's second move; it doubles with each further move
 LOAD_HOLD_SECONDS_MAX = 600.0  # a range that then stays in place for as long again starts afresh
+RETURN_SECONDS = 600.0  # before balancing may move a replica back to a node that it has left
 COUNT_MOVE_FACTOR = 1.0  # a move that evens out counts may always raise a node's pressure this far
 COUNT_MOVE_BUSY_PERCENT = 45  # and, while no node is busy, as far as would make it this busy
 HANDICAP_MIN, HANDICAP_MAX = 1.5, 4.0  # smaller differences in speed cannot be told from the effects of batching
@@ -106,6 +107,7 @@ SPLIT_KEY_ATTEMPTS = 1_000  # steps of the scan for a size split key
 SPLIT_KEY_PAUSE_SECONDS = 0.01  # between steps; about the length of one, to let other work run
 COOLDOWN_SECONDS = 3.0  # after an operator, so that heartbeats report its effect before the next one
 FAILURE_COOLDOWN_SECONDS = 10.0
+REPEAT_WAIT_SECONDS = 5.0  # a repeated admin request waits for the result until the first one is this old
 
 assert LOAD_SPLIT_KEY_ATTEMPTS * POLL_SECONDS > LOAD_SAMPLING_SECONDS + LOAD_SAMPLING_SECONDS_MAX, (
     "polling must outlast a second sampling period after a leader change"

@@ -133,16 +133,12 @@ def test_right_range_is_colocated_with_the_left_first() -> None:
 def test_merge_blocks_other_operators_on_both_ranges() -> None:
     pair = Pair()
     pair.groups[2].lagging = {3}
-    pair.merge()
-    for request in (
-        MoveLeader(1, 2),
-        MoveLeader(2, 2),
-        AdminSplit(b"\x10a"),
-        AdminSplit(b"\x10q"),
-        AdminMerge(BOUNDARY),
-    ):
+    first, repeat = pair.merge(), pair.merge()
+    for request in (MoveLeader(1, 2), MoveLeader(2, 2), AdminSplit(b"\x10a"), AdminSplit(b"\x10q")):
         assert "is being changed" in pair.serve(request)[0].reason
     pair.run_for(FAILURE_COOLDOWN_SECONDS + 30)
+    assert "was not confirmed" in first[0].reason and "has begun" in repeat[0].reason
+    assert pair.received(2).count("PrepareMerge") == 1
     pair.groups[2].lagging = set()
     replies = pair.merge()
     pair.run_for(COOLDOWN_SECONDS + 1)

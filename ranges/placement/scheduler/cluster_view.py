@@ -30,7 +30,7 @@ from argosy.ranges.placement.protocol.config import (
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.load.view import LoadView, RangeLoad
 from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
-from argosy.ranges.placement.scheduler.operators import MoveByLoad, Operator
+from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
 
@@ -311,7 +311,19 @@ class ClusterView:
             self.operators[group_id] = operator
         if isinstance(operator, MoveByLoad):
             self.load.record_move(group_id)
+        if isinstance(operator, ChangeReplicas | MoveByLoad):
+            self._record_departures(group_id, operator.voters)
         self._refresh(group_id)
+
+    def _record_departures(self, group_id: int, voters: tuple[int, ...]) -> None:
+        """Record the nodes in service that hand their replica to another. A node that was lost may get its own back."""
+        placement = self.placement(group_id)
+        if placement is None or len(placement.voters) != len(voters):
+            return
+        for node in placement.voters:
+            view = self.nodes.get(node)
+            if node not in voters and view is not None and view.state == "up" and view.silent_seconds < SUSPECT_SECONDS:
+                self.load.record_departure(group_id, node)
 
     def end_operator(self, group_id: int, done: bool) -> None:
         """Record the end of an operator. The group stays reserved until `release`, so that heartbeats can catch up."""

@@ -151,6 +151,8 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
                 if group_id is not None:
                     moved = True
                     yield projection.plan_leader(group_id, placement, node)
+    if not projection.target_placements and not projection.cluster_view.target_placements:
+        yield from _relay_leaders(projection, tolerance)
 
 
 # The rules in order of priority, each with its share of the operator budget.
@@ -302,6 +304,36 @@ def _balance_between(projection: ProjectedView, source: int, target: int) -> Ope
         if group_id is not None:
             best = (rank, group_id, voters)
     return None if best is None else projection.plan_replicas(best[1], best[0][-1], best[2])
+
+
+def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operator]:
+    """Even out nodes that no single transfer can, through a third node that takes one leadership and passes on another.
+
+    The third node's count stays the same, so the pair of transfers has the effect of a direct one.
+    """
+    counts, by_leader = projection.leaders, projection.index.by_leader
+    nodes = sorted(projection.targets, key=lambda node: (-counts[node], node))
+    if not nodes or counts[nodes[0]] - counts[nodes[-1]] <= tolerance:
+        return
+    pairs = (pair for pair in product(nodes, reversed(nodes)) if counts[pair[0]] - counts[pair[1]] > tolerance)
+    for source, target in islice(pairs, PAIRS_COMPARED_MAX):
+        for relay in nodes:
+            if (source, relay) not in by_leader or (relay, target) not in by_leader:
+                continue
+            first = _transferable_range(projection, source, relay)
+            if first is not None and (second := _transferable_range(projection, relay, target)) is not None:
+                yield projection.plan_leader(*first, relay)
+                yield projection.plan_leader(*second, target)
+                break
+
+
+def _transferable_range(projection: ProjectedView, leader: int, node: int) -> tuple[int, Placement] | None:
+    """Return a range that `leader` may hand to `node` to even out the counts, with its placement."""
+    for placement in filter(projection.can_change, sorted(projection.index.by_leader[leader, node])):
+        group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
+        if group_id is not None:
+            return group_id, placement
+    return None
 
 
 def _leader_transfer_pairs(projection: ProjectedView, tolerance: int) -> list[tuple[int, int]]:

@@ -124,12 +124,15 @@ class ProjectedView:
         return queue[-1] if queue else None
 
     def group_to_even_counts(self, placement: Placement, target: Placement) -> int | None:
-        """Return the first unreserved range with this placement that can move to `target` without harming the load."""
-        group_id = self.next_free_group(placement)
-        if group_id is None or not self.cluster_view.settings.balance_load:
-            return group_id
+        """Return the first unreserved range with this placement that can move to `target` under rules B5 and B8."""
+        if self.next_free_group(placement) is None:
+            return None
+        ignores_load = not self.cluster_view.settings.balance_load
+        added = [node for node in target.voters if node not in placement.voters]
         for group_id in reversed(self._queues[placement]):
-            if group_id not in self.reserved and self.pressure.allows_count_move(group_id, target):
+            if group_id in self.reserved or self.cluster_view.load.is_return(group_id, added):
+                continue
+            if ignores_load or self.pressure.allows_count_move(group_id, target):
                 return group_id
         return None
 

@@ -65,7 +65,7 @@ def _plan_move(projection: ProjectedView, source: int, candidates: list[tuple[in
         (gain, group_id, target)
         for group_id, load in candidates
         if not view.is_held(group_id)
-        for gain, target in _useful_moves(projection, source, load, targets)
+        for gain, target in _useful_moves(projection, source, load, _without_returns(projection, group_id, targets))
     ]
     if not moves:
         return None
@@ -81,9 +81,9 @@ def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[i
     view, pressure = projection.cluster_view.load, projection.pressure
     if pressure.by_node[source] <= pressure.mean * OVERLOAD_FACTOR:
         return None
-    targets = _spare_nodes(projection, source)
+    spare_nodes = _spare_nodes(projection, source)
     for group_id, load in candidates:
-        shares = load.shares()
+        shares, targets = load.shares(), _without_returns(projection, group_id, spare_nodes)
         if shares[source] * view.handicap(source) < pressure.mean * LOAD_SPLIT_MIN_FRACTION:
             break
         if not projection.may_copy(load.placement) or any(_useful_moves(projection, source, load, targets)):
@@ -103,6 +103,11 @@ def _spare_nodes(projection: ProjectedView, source: int) -> list[int]:
     cluster_view, pressure = projection.cluster_view, projection.pressure.by_node
     nodes = [node for node in pressure if _has_spare(projection, source, node) and not cluster_view.is_slow(node)]
     return nsmallest(LOAD_TARGETS_COMPARED, nodes, pressure.__getitem__)
+
+
+def _without_returns(projection: ProjectedView, group_id: int, nodes: list[int]) -> list[int]:
+    """Return the nodes that have not given up a replica of the range recently (rule B8)."""
+    return [node for node in nodes if not projection.cluster_view.load.is_return(group_id, (node,))]
 
 
 def _has_spare(projection: ProjectedView, source: int, node: int) -> bool:

@@ -5,8 +5,8 @@ fraction is measured, and says whether a node is short of capacity. It does not 
 handles them in larger batches.
 """
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections import Counter, OrderedDict
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import exp, inf
 from statistics import median
 from typing import NamedTuple
@@ -28,6 +28,7 @@ from argosy.ranges.placement.protocol.config import (
     PD_REQUEST_WORK,
     REPORTED_LOAD_MIN,
     RESAMPLE_SECONDS,
+    RETURN_SECONDS,
     WORK_AVERAGE_SECONDS,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
@@ -84,6 +85,7 @@ class LoadView:
         self._handicaps: dict[int, float] = {}
         self._overloaded_since: dict[int, float] = {}
         self._holds: dict[int, _Hold] = {}
+        self._departures: OrderedDict[tuple[int, int], float] = OrderedDict()  # (group, node) -> time, oldest first
         self._verdicts: dict[int, _Verdict] = {}
         self._now = self._settled_at = -inf
 
@@ -108,6 +110,10 @@ class LoadView:
         """Return whether the range was moved by load too recently to move again (rule B4)."""
         hold = self._holds.get(group_id)
         return hold is not None and self._now < hold.until
+
+    def is_return(self, group_id: int, voters: Iterable[int]) -> bool:
+        """Return whether one of the nodes has given up its replica of the range too recently to get one (rule B8)."""
+        return any((group_id, node) in self._departures for node in voters)
 
     def may_sample(self, group_id: int) -> bool:
         """Return False for a while after a sampling of the range found no split key (rule B6)."""
@@ -154,6 +160,11 @@ class LoadView:
             self._now + seconds, min(LOAD_HOLD_SECONDS_MAX, max(LOAD_HOLD_SECONDS, 2 * seconds))
         )
 
+    def record_departure(self, group_id: int, node: int) -> None:
+        """Record that a replica moves off a node that could have kept it."""
+        self._departures[group_id, node] = self._now
+        self._departures.move_to_end((group_id, node))
+
     def record_no_split_key(self, group_id: int, hot_spot: HotSpot | None) -> None:
         """Record that a sampling found no split key, and the pattern that is to blame if there is one."""
         load = self.ranges.get(group_id)
@@ -195,6 +206,8 @@ class LoadView:
         now, decay = self._now, exp(-elapsed / HANDICAP_DECAY_SECONDS)
         self._handicaps = {node: 1 + (handicap - 1) * decay for node, handicap in self._handicaps.items()}
         self._holds = {group: hold for group, hold in self._holds.items() if now - hold.until < LOAD_HOLD_SECONDS_MAX}
+        while self._departures and now - next(iter(self._departures.values())) >= RETURN_SECONDS:
+            self._departures.popitem(last=False)
         self._verdicts = {
             group: verdict
             for group, verdict in self._verdicts.items()

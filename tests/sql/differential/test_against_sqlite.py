@@ -71,14 +71,11 @@ class DatabasePair:
         """Close the SQLite connection, because Python 3.13 warns about an unclosed one."""
         self.sqlite.close()
 
-    def execute(self, text: str, sqlite_suffix: str = "") -> None:
-        """Run a statement without a result, which must succeed in both databases or fail in both.
-
-        `sqlite_suffix` is appended for SQLite only.
-        """
+    def execute(self, text: str) -> None:
+        """Run a statement without a result, which must succeed in both databases or fail in both."""
         self.history.append(text)
         try:
-            self.sqlite.execute(text + sqlite_suffix)
+            self.sqlite.execute(text)
             sqlite_error = ""
         except sqlite3.IntegrityError as error:
             sqlite_error = str(error)
@@ -185,7 +182,7 @@ def run_random_workload(run: SyncSession, rng: Random, ranges: int = 1) -> None:
     tables = tuple(generator.table(name, kinds) for name in ("t", "u", "a table")[: rng.randint(1, 3)])
     try:
         for table in tables:
-            pair.execute(table.ddl, sqlite_suffix=" WITHOUT ROWID")
+            pair.execute(f"{table.ddl} WITHOUT ROWID")  # Keys are then NOT NULL, and never generated.
         for number in generator.repeat(0, 2):
             pair.execute(generator.index(rng.choice(tables), f"i{number}"))
         for table in tables:

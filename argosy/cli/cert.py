@@ -126,7 +126,8 @@ def show(folder: str, as_json: bool) -> None:
     if as_json:
         print_json(rows)
     else:
-        titles = ("file", "purpose", "expires", "days left", "sha-256", "user")
+        titles: tuple[str, ...] = ("file", "purpose", "expires", "days left", "sha-256", "user")
+        titles = titles if any(each.user for each in certificates) else titles[:-1]
         console().print(make_table("", titles, [tuple(row.values())[: len(titles)] for row in rows]))
         for each in certificates:
             if each.hosts:

@@ -10,7 +10,7 @@ block can be given back as long as the counter is as its reservation left it.
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -19,7 +19,7 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.storage.descriptors import Sequence, Table
-from argosy.sql.storage.key_encoding import row_counter_key, sequence_counter_key
+from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -48,7 +48,10 @@ class Position(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Counter:
-    """The definition of a counter. `label` names it in errors, and `settable` means that `setval` can change it."""
+    """The definition of a counter. `label` names it in errors, and `settable` means that `setval` can change it.
+
+    A counter that is purged with a table's rows has `schema_ts`, the snapshot in which the caller found that table.
+    """
 
     key: bytes
     label: str
@@ -58,6 +61,7 @@ class Counter:
     maximum: int = INTEGER_MAX
     cycle: bool = False
     settable: bool = False
+    schema_ts: int = field(default=0, compare=False)
 
     def decode(self, stored: bytes | None) -> Position:
         """Return the position that the counter's key holds."""
@@ -94,9 +98,20 @@ def sequence_counter(sequence: Sequence) -> Counter:
     )
 
 
-def row_counter(table: Table) -> Counter:
-    """Return the counter for the generated keys of a table that has no sequence."""
-    return Counter(row_counter_key(table.storage_id), f"the key of table {table.name}")
+def row_counter(table: Table, schema_ts: int) -> Counter:
+    """Return the counter for the generated keys of a table that has no sequence, as of the snapshot `schema_ts`."""
+    return Counter(row_counter_key(table.storage_id), f"the key of table {table.name}", schema_ts=schema_ts)
+
+
+def _may_create(counter: Counter, transaction: KvTransaction) -> Coro[bool]:
+    """Return False if the counter's table may have been purged, so that nothing would ever delete its key.
+
+    That takes a schema change after the caller's snapshot, which would fail the caller's commit in any case.
+    """
+    if not counter.schema_ts:
+        return True
+    _, changed_ts = yield from transaction.get_versioned(VERSION_KEY)
+    return changed_ts <= counter.schema_ts
 
 
 @dataclass(slots=True)
@@ -191,12 +206,15 @@ class Counters:
         """Reserve a new block, and return its first 1 to `count` values."""
         key, old, attempts = counter.key, self._detach(counter.key), 0
 
-        def advance(transaction: KvTransaction) -> Coro[_Block]:
+        def advance(transaction: KvTransaction) -> Coro[_Block | None]:
             nonlocal attempts
             attempts += 1
             if attempts > 1:  # The counter is contended, so come back to it less often.
                 self._reservations[key] = max(self._reservations.get(key, 0), EXACT_RESERVATIONS) + 1
-            position = counter.decode((yield from transaction.get(key)))
+            stored = yield from transaction.get(key)
+            if stored is None and not (yield from _may_create(counter, transaction)):
+                return None
+            position = counter.decode(stored)
             position = position if old is None else old.unreserved(position)
             values = counter.values_after(position, count + self._spare_values(key), floor)
             position = Position(position.epoch, values[-1], True)
@@ -204,6 +222,8 @@ class Counters:
             return _Block(counter, position, values)
 
         block = yield from self._run(advance)
+        if block is None:
+            raise Aborted("a concurrent transaction changed the schema; retry the transaction")
         self.reserved_ts = self._database.router.latest_ts
         self._reservations[key] = self._reservations.get(key, 0) + 1
         values, block.values = block.values[:count], block.values[count:]

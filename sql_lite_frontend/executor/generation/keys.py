@@ -68,7 +68,7 @@ class KeyGenerator:
 
     def _counter(self) -> Coro[Counter]:
         if not self._generated.sequence:
-            return row_counter(self._table)
+            return row_counter(self._table, self._state.transaction.start_ts)
         return sequence_counter(
             (yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction))
         )

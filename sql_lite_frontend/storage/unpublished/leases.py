@@ -4,6 +4,9 @@ A transaction takes a lease on a key prefix before it spills rows there, and del
 a lease is to replace it with a drop marker. The transaction reads that marker before it commits, so the commit and a
 revocation conflict and only one of them takes effect.
 
+Each batch of spilled rows reads the lease in its own transaction, and a lease is never taken twice. All rows therefore
+precede the revocation, however late their commit arrives, and the purge that follows it finds them.
+
 A session revokes the leases of its transactions when they end. If its process dies, garbage collection does so once the
 transaction is too old to commit (txn/gc/dropped_tables.py).
 """
@@ -15,11 +18,18 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.key_encoding import dropped_key, lease_key
 from argosy.txn.client.transaction import KvTransaction
 
+REVOKED_MESSAGE = "the transaction took too long, and the rows that it loaded were removed; retry it"
+
 
 def take_leases(prefixes: Collection[bytes], start_ts: int, transaction: KvTransaction) -> Coro[None]:
     """Write the leases of the transaction that began at `start_ts`."""
     transaction.write_many({lease_key(each): encode_plain((start_ts, each)) for each in prefixes})
     yield from ()
+
+
+def holds_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[bool]:
+    """Return whether all prefixes have a lease. If so, `transaction` can commit only before their revocation."""
+    return None not in (yield from transaction.get_many([lease_key(each) for each in prefixes]))
 
 
 def end_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[None]:

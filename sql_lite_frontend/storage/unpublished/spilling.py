@@ -1,4 +1,8 @@
-"""Writes to unpublished storage in the cluster. They read nothing, so most commit in one phase."""
+"""Writes to unpublished storage in the cluster.
+
+A batch reads only the leases on its keys. Most batches commit at their `start_ts`, where the read set needs no check
+(rule C1), and so in one phase.
+"""
 
 from collections.abc import Iterator
 from functools import partial
@@ -6,14 +10,19 @@ from functools import partial
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.unpublished.buffer import Changes
+from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, holds_leases
 from argosy.txn.client.database import BULK_BATCH_BYTES, BULK_BATCH_ROWS, KvDatabase
 from argosy.txn.client.transaction import KvTransaction, ScanPage
+from argosy.txn.protocol.errors import Aborted
 
 CONCURRENCY = 4
 
 
-def write_in_batches(database: KvDatabase, changes: Changes) -> Coro[None]:
-    """Apply the changes in many small transactions. Raises Aborted, OutcomeUnknown or Unavailable."""
+def write_in_batches(database: KvDatabase, prefixes: tuple[bytes, ...], changes: Changes) -> Coro[None]:
+    """Apply changes to keys with the leased `prefixes`, in many small transactions.
+
+    Raises OutcomeUnknown, Unavailable or Aborted. A revoked lease causes Aborted.
+    """
     batches = _batches(changes)
 
     def worker() -> Coro[None]:
@@ -21,7 +30,9 @@ def write_in_batches(database: KvDatabase, changes: Changes) -> Coro[None]:
             for keys in batches:
                 range_keys = [database.keyspace.prefix + key for key in keys]
                 for group in (yield from database.router.batch_by_range(range_keys, bytes, len, BULK_BATCH_BYTES)):
-                    yield from database.run(partial(_write, {key[1:]: changes[key[1:]] for key in group}))
+                    batch = {key[1:]: changes[key[1:]] for key in group}
+                    if not (yield from database.run(partial(_write_if_leased, prefixes, batch))):
+                        raise Aborted(REVOKED_MESSAGE)
         finally:
             for _ in batches:  # After a failure, the other workers stop once their current batch is done.
                 pass
@@ -29,9 +40,13 @@ def write_in_batches(database: KvDatabase, changes: Changes) -> Coro[None]:
     yield from Gather(tuple(worker() for _ in range(CONCURRENCY)))
 
 
-def _write(changes: Changes, transaction: KvTransaction) -> Coro[None]:
-    transaction.write_many(changes)
-    yield from ()
+def _write_if_leased(prefixes: tuple[bytes, ...], changes: Changes, transaction: KvTransaction) -> Coro[bool]:
+    first, last = min(changes), max(changes)
+    overlapping = [each for each in prefixes if each <= last and first < prefix_end(each)]
+    is_leased = yield from holds_leases(overlapping, transaction)
+    if is_leased:
+        transaction.write_many(changes)
+    return is_leased
 
 
 def _batches(changes: Changes) -> Iterator[list[bytes]]:
@@ -61,4 +76,4 @@ def revert(database: KvDatabase, prefix: bytes, snapshot: KvTransaction | None) 
             changes[key] = value
             if new_rows.get(key) == value:
                 del changes[key]
-        yield from write_in_batches(database, changes)
+        yield from write_in_batches(database, (prefix,), changes)

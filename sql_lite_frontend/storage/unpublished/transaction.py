@@ -8,10 +8,10 @@ from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.sql.storage.key_encoding import index_prefix_of, lease_key
+from argosy.sql.storage.key_encoding import index_prefix_of
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
 from argosy.sql.storage.unpublished.fence import Fence
-from argosy.sql.storage.unpublished.leases import end_leases, take_leases
+from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
 from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.savepoint import Savepoint
@@ -249,7 +249,7 @@ class LoadingTransaction:
             if new := [each for each in self._prefixes if each not in self._leased]:
                 self._leased += new
                 yield from self.database.run(partial(take_leases, new, self.start_ts))
-            yield from write_in_batches(self.database, writes)
+            yield from write_in_batches(self.database, self._prefixes, writes)
             snapshot = yield from self._snapshot()
         except OutcomeUnknown as error:
             raise Aborted("the cluster did not respond while rows were stored; retry the transaction") from error
@@ -260,10 +260,8 @@ class LoadingTransaction:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""
         snapshot = self.database.begin()
         yield from snapshot.ensure_start_ts()
-        if None in (yield from snapshot.get_many([lease_key(each) for each in self._prefixes])):
-            # Taking the leases again gets the rows of this spill reclaimed too.
-            yield from self.database.run(partial(take_leases, self._prefixes, self.start_ts))
-            raise Aborted("the transaction took too long, and the rows that it loaded were removed; retry it")
+        if not (yield from holds_leases(self._prefixes, snapshot)):
+            raise Aborted(REVOKED_MESSAGE)
         return snapshot
 
     def _record_highest(self, keys: list[bytes]) -> None:

@@ -1,4 +1,4 @@
-"""What the archives hold in addition from format 7 on: leases, queues, counters, and the newer SQL objects."""
+"""The additional data in archives of format 7 and later: leases, queues, counters and newer SQL objects."""
 
 from contextlib import closing
 from datetime import UTC, datetime, time, timedelta

@@ -1,4 +1,4 @@
-"""What every protocol of the gateway builds on.
+"""The parts that all protocols of the gateway share.
 
 - `config`: the settings that the node passes to its gateway.
 - `context`: `Gateway`, with the connection to the cluster and the log.

@@ -2,7 +2,7 @@
 
 A frame that starts at the first row only grows, so the ordinary accumulator computes it. If the start moves, COUNT, SUM
 and AVG subtract the values that leave, and MIN and MAX keep the candidates for later frames. All of these take linear
-time. Other aggregates, and frames with EXCLUDE, are computed anew whenever the frame loses a row.
+time. Other aggregates, and frames with EXCLUDE, are recomputed whenever the frame loses a row.
 """
 
 from collections import deque

@@ -86,4 +86,8 @@ REGRESSION_RUNS: tuple[tuple[RunConfig, str], ...] = (
         RunConfig(1955559323, "crowd"),
         "simulated time got stuck, because a timer was due by the global clock but not by a faster node's clock",
     ),
+    (
+        RunConfig(989686967, "ttl", wild_clocks=True),
+        "the time that remains of a lease was checked although the clocks exceeded the bound on which it rests",
+    ),
 )

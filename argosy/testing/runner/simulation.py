@@ -148,6 +148,7 @@ class Simulation:
         self.world.network.link_model, self.world.network.encode_payloads = random_link_model(seed), rng.random() < 0.1
         create_workload = WORKLOADS[workload] if isinstance(workload, str) else workload
         self.workload: Workload = create_workload(Random(rng.random()), lambda: self.world.now)
+        self.workload.clocks_are_bounded = not wild_clocks
         self.workload.attach_model(self.cluster.safety.mvcc_model)
         self._watch_checker: WatchReplyChecker | None = None  # Only `run` lowers the limits of watches.
         seeds = [node.address for node in self.cluster.nodes]

@@ -30,6 +30,7 @@ class Workload:
     name = ""
     concurrency = 1  # concurrent loops per client process; the workload sees each as a separate client
     has_think_time = True  # whether the runner pauses after each step
+    clocks_are_bounded = True  # False if clock rates may differ by more than the nodes assume
     keyspace = USER_SPACE
     keys: list[bytes]
 

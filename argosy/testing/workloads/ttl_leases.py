@@ -108,7 +108,8 @@ class TtlLeaseWorkload(Workload):
     def _put_with_ttl(self, client: int, database: KvDatabase) -> Coro[None]:
         key, ttl = self._new_key(), self.rng.choice(TTL_SECONDS)
         until = self.clock() + ttl * (1 - CLOCK_ERROR_MARGIN)
-        if (yield from self._attempt(client, commit_expiring(database, key, WITH_TTL, ttl=ttl))):
+        is_written = yield from self._attempt(client, commit_expiring(database, key, WITH_TTL, ttl=ttl))
+        if is_written and self.clocks_are_bounded:
             self._checker.expected[key] = ExpectedKey(WITH_TTL, self.clock(), until=until)
 
     def _hold_lease(self, client: int, database: KvDatabase) -> Coro[None]:
@@ -122,7 +123,8 @@ class TtlLeaseWorkload(Workload):
         _, lease = yield from self.run_operation(client, grant)
         if lease is None:
             return
-        checked = CheckedLease(self.clock(), partial(_is_promised, lease, database.context.clock))
+        is_promised = partial(_is_promised, lease, database.context.clock)
+        checked = CheckedLease(self.clock(), lambda: self.clocks_are_bounded and is_promised())
         self._checker.leases[lease.id] = checked
         yield from self._write_keys(client, database, database.begin(), lease)
         if in_background:

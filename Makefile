@@ -18,7 +18,7 @@ help:
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
 	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
-	@echo "make mutants        Check that the simulator finds injected bugs (30 minutes; PART=raft for less)."
+	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
 	@echo "make bench-full     Run the same benchmarks and the long ones (up to an hour)."
 	@echo "make compiled       Build a faster, compiled Argosy in build/compiled. Needs a C compiler."
@@ -93,7 +93,7 @@ test-compiled: compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench
 
-# The simulator must find every injected bug. PART is one of raft, leases, node, link, disk, ranges, txn and sql.
+# The simulator must find every injected bug. PART names one of the lists in tests/mutants.
 mutants: $(READY)
 	$(BIN)/python -m tests.mutants $(if $(PART),--part $(PART))
 

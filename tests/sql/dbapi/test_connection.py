@@ -8,6 +8,7 @@ import pytest
 
 from argosy import dbapi
 from argosy.sql.executor import scan
+from argosy.sql.executor.pushed.operators import PushedScan
 
 
 def count_rows(connection) -> int:
@@ -21,14 +22,17 @@ def fill(connection, count: int) -> None:
 
 def record_page_sizes(monkeypatch) -> list[int]:
     pages: list[int] = []
-    original = scan.SpanScan.next
 
-    def recording_next(self):
-        rows = yield from original(self)
-        pages.append(len(rows or ()))
-        return rows
+    def recording(original):
+        def recording_next(self):
+            rows = yield from original(self)
+            pages.append(len(rows or ()))
+            return rows
 
-    monkeypatch.setattr(scan.SpanScan, "next", recording_next)
+        return recording_next
+
+    for operator in (scan.SpanScan, PushedScan):
+        monkeypatch.setattr(operator, "next", recording(operator.next))
     return pages
 
 

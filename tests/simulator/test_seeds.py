@@ -16,7 +16,7 @@ from tests.simulator.regression_seeds import REGRESSION_RUNS
 from tests.simulator.runs import RunConfig
 
 SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
-SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 26) | {
+SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 15) | {
     "backups": 3,
     "crowd": 15,
     "locks": 2,

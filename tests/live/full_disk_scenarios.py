@@ -68,7 +68,7 @@ def delete_many(db: argosy.Database, numbers: range) -> None:
 
 def wait_for_writes(db: argosy.Database, megabytes: int) -> None:
     for number in range(20 * megabytes):
-        wait_for("a write after deletes", lambda: not db.put(f"new{number}", LARGE_VALUE), RESUME_SECONDS)  # noqa: B023
+        wait_for("a write after deletes", lambda: db.put(f"new{number}", LARGE_VALUE), RESUME_SECONDS)  # noqa: B023
 
 
 def embedded(directory: Path) -> None:

@@ -28,6 +28,8 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-schema": 1,
 }
 SEEDS_PER_TEST = 5
+# The soak also runs the other workloads without leases.
+WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")
 
 
 def run(config, record_totals):
@@ -56,7 +58,7 @@ def test_guarantees_hold_under_faults(workload, first, record_totals):
 
 def test_guarantees_hold_without_leases(record_totals):
     with measure_coverage(PROBES) as reached:
-        for seed, workload in enumerate(WORKLOADS):
+        for seed, workload in enumerate(WITHOUT_LEASES):
             run(RunConfig(seed, workload, leases=False), record_totals)
     assert reached["raft: leader fails check quorum"]
     assert not reached["raft: group quiesces (Z1)"]

@@ -1,6 +1,6 @@
 """Selects the keys of a large one-phase commit that need the checks of rule C2 (rule C2b).
 
-Those checks look up each key. Most keys of a bulk load have no rows, and nobody has read them, so one scan of the span
+Those checks look up each key. Most keys of a bulk load have no rows, and have not been read, so one scan of the span
 and a few set operations show that their checks would find nothing.
 """
 

@@ -1,4 +1,4 @@
-"""The watch service as a node registers it. A node that nobody watches never loads the rest."""
+"""The entry point of the watch service, which loads the other modules at the first request."""
 
 from collections.abc import Callable
 from typing import Any

@@ -75,7 +75,7 @@ class SharedRequest:
 
 
 class _Subscription:
-    """The requests to one node. After a failed poll, the client cannot know which the node has, and starts anew."""
+    """The requests to one node. After a failed poll, the client resends all of them under a new id."""
 
     def __init__(self, node: int, subscription_id: bytes, now: float) -> None:
         self.node, self.subscription_id, self.polled_at = node, subscription_id, now

@@ -1,4 +1,4 @@
-"""The monitoring service as a node registers it. A node that nobody monitors loads nothing else, and times nothing."""
+"""The entry point of the monitoring service. Until its first request, a node loads and times nothing for it."""
 
 from collections import Counter, deque
 from collections.abc import Callable, Mapping

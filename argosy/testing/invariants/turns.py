@@ -2,7 +2,7 @@
 
 - Order: no transaction gets a turn while an older one waits for the same key (rule Q2).
 - Progress: no request waits in vain behind a turn whose time is up (rule Q3).
-- Bounds: a node keeps within its limits, and frees all queues once nobody uses them (rule Q5).
+- Bounds: a node keeps within its limits, and frees all queues once they are unused (rule Q5).
 """
 
 from collections.abc import Callable, Sequence

@@ -3,7 +3,7 @@
 - A reply holds exactly the versions that its span ever gets up to its resolved timestamp, even if no client uses it
   (rule W2).
 - A reply stays within its size limit.
-- A node frees all subscriptions and trackers once nobody watches (rules W4 and W6).
+- A node frees all subscriptions and trackers once all watches are closed (rules W4 and W6).
 """
 
 from collections.abc import Callable, Sequence

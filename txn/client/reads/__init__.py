@@ -1,4 +1,4 @@
-"""Where and when a transaction's reads are sent.
+"""The routing and prefetching of a transaction's reads.
 
 - `snapshot_time`: the choice of a snapshot's timestamp.
 - `replica_selector`: follower reads from the nearest replica.

@@ -7,6 +7,7 @@ session are defined in sql_lite_frontend/parser/utility/session_ast.py.
 from dataclasses import dataclass
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import Type
 from argosy.sql.parser.utility.session_ast import Pragma as Pragma
 from argosy.sql.parser.utility.session_ast import Release as Release
@@ -29,6 +30,7 @@ class Constant:
     value: Any
     type: Type
     location: int = -1
+    declared: str = ""  # as in sql_lite_frontend/base/declared.py
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +87,7 @@ class Call:
     location: int = -1
     distinct: bool = False
     order_by: tuple["OrderByItem", ...] = ()  # the order of an aggregate's input
+    dialect: Dialect = Dialect.ARGOSY  # whose rules choose the function and its result type
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,11 +99,12 @@ class Cast:
     location: int = -1
     bytea: bool = False
     declared: str = ""  # as in sql_lite_frontend/base/declared.py
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)
 class Subquery:
-    """A subquery in an expression. `kind` is `scalar`, `exists`, `in` or `any`.
+    """A subquery in an expression. `kind` is `scalar`, `exists`, `in`, `any` or `array`.
 
     `test` is the left operand of IN, which may be a tuple of expressions, or of `operator ANY`. If a row value is
     compared with the subquery, each of its columns is a scalar subquery with `column` set to (position, width).
@@ -157,11 +161,15 @@ class WindowCall:
 
 @dataclass(frozen=True, slots=True)
 class TableName:
-    """A table reference. `alias` qualifies its columns and defaults to the table name."""
+    """A table reference. `alias` qualifies its columns and defaults to the table name.
+
+    `schema` is `public`, `pg_catalog` or `information_schema` if a PostgreSQL statement names one.
+    """
 
     name: str
     alias: str
     location: int = -1
+    schema: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,6 +186,7 @@ class DerivedTable:
     is_cte: bool
     location: int = -1
     levels_up: int | None = None
+    lateral: bool = False  # whether it sees the FROM items before it
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +206,7 @@ class TableFunction:
     alias: str
     columns: tuple[str, ...]
     location: int = -1
+    ordinality: bool = False  # whether a last column numbers the rows
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,113 @@
+"""The AST of the session statements that only PostgreSQL connections have.
+
+Transaction control, savepoints, SET, RESET and SHOW use the classes of session_ast.py in both dialects.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from argosy.sql.base.declared import ColumnType
+from argosy.sql.parser import ast
+
+FETCH_ALL = (1 << 63) - 1  # the count of FETCH ALL
+
+
+@dataclass(frozen=True, slots=True)
+class DeclareCursor:
+    """A DECLARE CURSOR statement. `scroll` is None unless it says SCROLL or NO SCROLL."""
+
+    name: str
+    query: ast.Query
+    hold: bool = False
+    binary: bool = False
+    scroll: bool | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Fetch:
+    """A FETCH or MOVE statement. `direction` is `forward`, `backward`, `absolute` or `relative`.
+
+    FIRST and LAST are the absolute positions 1 and -1. `count` may be negative, zero or `FETCH_ALL`.
+    """
+
+    name: str
+    direction: str
+    count: int
+    move: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CloseCursor:
+    """A CLOSE statement. An empty name means ALL."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Prepare:
+    """A PREPARE statement. The parameters of `statement` belong to it, and `tag` is its command tag."""
+
+    name: str
+    types: tuple[ColumnType, ...]
+    statement: Any
+    parameter_count: int
+    tag: str
+
+
+@dataclass(frozen=True, slots=True)
+class Execute:
+    """An EXECUTE statement, with an expression for each parameter."""
+
+    name: str
+    arguments: tuple[Any, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Deallocate:
+    """A DEALLOCATE statement. An empty name means ALL."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Discard:
+    """A DISCARD statement. `target` is `all`, `plans`, `sequences` or `temp`."""
+
+    target: str
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    """A COPY FROM STDIN or TO STDOUT, of either `table` or `query`.
+
+    `options` has the form that `build_options` in sql_lite_frontend/copying/options.py takes, but its `format` may
+    also be `binary`.
+    """
+
+    table: ast.TableName | None
+    columns: tuple[ast.Column, ...]
+    query: Any | None
+    is_from: bool
+    options: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class NoEffect:
+    """A statement that has nothing to do here, such as VACUUM, LOCK or UNLISTEN. Its `tables` must exist.
+
+    `in_transaction` is true if it needs a transaction block, and false if it cannot run in one.
+    """
+
+    tables: tuple[ast.TableName, ...] = ()
+    in_transaction: bool | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Refused:
+    """A statement that is valid syntax but could not be translated. Executing or describing it raises `error`.
+
+    The error is deferred so that the statements before it in a script run first, as they do in PostgreSQL.
+    """
+
+    error: Exception

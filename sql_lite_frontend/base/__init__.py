@@ -1,5 +1,6 @@
 """Definitions shared by all parts of the SQL front end.
 
+arrays.py      array values and their text format
 cache.py       the bounded cache of parsed statements and plans
 declared.py    type names, and the limits of declared types such as CHAR(2)
 errors.py      `SqlError`, SQLSTATE names and hints for unsupported features

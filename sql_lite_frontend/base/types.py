@@ -12,6 +12,10 @@ class Type(Enum):
     exists only inside a plan: no column has it, and results and messages present it as REAL.
 
     ANY is a number or a text from row to row. It is the type of SQLite's `json_extract` and of a column without a type.
+
+    UNKNOWN is the type of a quoted literal or a parameter in PostgreSQL's dialect, until its context gives it one.
+
+    The values of the array types are `Array`s (arrays.py). An array's declared type is that of its elements.
     """
 
     NULL = "NULL"
@@ -31,9 +35,39 @@ class Type(Enum):
     JSON = "JSON"
     JSONB = "JSONB"
     ANY = "ANY"
+    UNKNOWN = "UNKNOWN"
+    BOOLEAN_ARRAY = "BOOLEAN[]"
+    INTEGER_ARRAY = "INTEGER[]"
+    NUMERIC_ARRAY = "NUMERIC[]"
+    REAL_ARRAY = "REAL[]"
+    TEXT_ARRAY = "TEXT[]"
+    BLOB_ARRAY = "BLOB[]"
+    DATE_ARRAY = "DATE[]"
+    TIMESTAMP_ARRAY = "TIMESTAMP[]"
+    TIMESTAMPTZ_ARRAY = "TIMESTAMPTZ[]"
+    TIME_ARRAY = "TIME[]"
+    INTERVAL_ARRAY = "INTERVAL[]"
+    UUID_ARRAY = "UUID[]"
+    JSON_ARRAY = "JSON[]"
+    JSONB_ARRAY = "JSONB[]"
+
+    @property
+    def element(self) -> "Type | None":
+        """The type of an array's elements, or None if this is not an array type."""
+        return _ELEMENT_TYPES.get(self)
+
+    @property
+    def array(self) -> "Type":
+        """The type of an array of such values. An array of arrays has their type, and untyped values become TEXT."""
+        return self if self in _ELEMENT_TYPES else _ARRAY_TYPES.get(self, Type.TEXT_ARRAY)
 
     def __str__(self) -> str:
         return "REAL" if self is Type.EXACT_REAL else self.value
+
+
+_ELEMENT_TYPES = {kind: Type(kind.value.removesuffix("[]")) for kind in Type if kind.value.endswith("[]")}
+_ARRAY_TYPES = {element: kind for kind, element in _ELEMENT_TYPES.items()} | {Type.EXACT_REAL: Type.NUMERIC_ARRAY}
+ARRAY_TYPES = tuple(_ELEMENT_TYPES)
 
 
 class TypeInfo(NamedTuple):
@@ -62,6 +96,9 @@ def common_type(left: Type, right: Type) -> Type | None:
     for family in (NUMBER_TYPES, TEMPORAL_TYPES, JSON_TYPES):
         if left in family and right in family:
             return family[max(family.index(left), family.index(right))]
+    if left.element and right.element:
+        element = common_type(left.element, right.element)
+        return element and element.array
     if Type.ANY in (left, right):
         other = right if left is Type.ANY else left
         return Type.ANY if other in ANY_MEMBER_TYPES else other

@@ -56,6 +56,18 @@ def parse_peer_certificate(der: bytes) -> CertificateInfo:
     return _describe("node.crt", x509.load_der_x509_certificate(der))
 
 
+def server_end_point(file: Path) -> bytes:
+    """Return the `tls-server-end-point` channel binding (RFC 5929) of a file's first certificate. Raises `NodeError`.
+
+    It is empty if the certificate's signature has no separate hash function, as with Ed25519.
+    """
+    certificate = _load_certificates(file)[0]
+    algorithm = certificate.signature_hash_algorithm
+    if algorithm is None:
+        return b""
+    return certificate.fingerprint(hashes.SHA256() if algorithm.name in ("md5", "sha1") else algorithm)
+
+
 def _describe(file: str, certificate: x509.Certificate) -> CertificateInfo:
     expires, fingerprint = certificate.not_valid_after_utc, certificate.fingerprint(hashes.SHA256()).hex()[:16]
     purpose, names = _purpose(certificate), certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)

@@ -70,7 +70,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "select": ("node/storage/state/writer_client.py", "bench/harness/wire/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
     "http": ("argosy/api/coordination/recipes/checks.py", "bench/*"),
-    "ssl": ("node/transport/tls.py", "argosy/gateway/base/server.py"),
+    "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
         "node/storage/log/store.py",

@@ -3,6 +3,7 @@
 - `config`: the settings that the node passes to its gateway.
 - `context`: `Gateway`, with the connection to the cluster and the log.
 - `log`: the log, which the node uses too.
+- `certificate`: the node's certificate, for a TLS server.
 - `server`: an HTTP server with limits and TLS.
 - `asgi`: simple requests and responses, and an application that routes them.
 - `shared`: a query whose result many requests share.

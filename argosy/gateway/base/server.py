@@ -6,9 +6,6 @@ renewed certificate, so this module accepts them.
 
 import logging
 import socket
-import ssl
-from contextlib import suppress
-from pathlib import Path
 from typing import Any, Final
 
 import trio
@@ -18,38 +15,14 @@ from hypercorn.trio.tcp_server import TCPServer
 from hypercorn.trio.worker_context import WorkerContext
 
 from argosy.gateway.base.asgi import HEADER_BYTES_MAX, Application
+from argosy.gateway.base.certificate import ServerCertificate
 from argosy.gateway.base.context import Gateway
-from argosy.node.transport.tls import file_signature
 
 CONNECTIONS_MAX: Final = 256
 STREAMS_MAX: Final = 16  # concurrent HTTP/2 requests on one connection
 IDLE_SECONDS: Final = 20  # for a TLS handshake, for the headers of the next request, and for a client to read
 
 _log = logging.getLogger("argosy.gateway")
-
-
-class ServerCertificate:
-    """The node's certificate as a TLS server presents it. Renewed files take effect for the next connection."""
-
-    def __init__(self, directory: str, protocols: list[str]) -> None:
-        self._paths = [Path(directory, "node.crt"), Path(directory, "node.key")]
-        self._protocols = protocols
-        self._signature = file_signature(self._paths)
-        self._context = self._load()
-
-    def _load(self) -> ssl.SSLContext:
-        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-        context.load_cert_chain(self._paths[0], self._paths[1])
-        context.set_alpn_protocols(self._protocols)
-        return context
-
-    def context(self) -> ssl.SSLContext:
-        """Return the context for a new connection. Unusable files, which the node logs, leave the previous one."""
-        if (signature := file_signature(self._paths)) != self._signature:
-            self._signature = signature
-            with suppress(OSError):
-                self._context = self._load()
-        return self._context
 
 
 class _TimedStream(trio.abc.Stream):

@@ -1,0 +1,37 @@
+"""The TLS server side of the gateway's protocols."""
+
+import ssl
+from contextlib import suppress
+from pathlib import Path
+
+from argosy.node.base.errors import NodeError
+from argosy.node.transport.certificates import server_end_point
+from argosy.node.transport.tls import file_signature
+
+
+class ServerCertificate:
+    """The node's certificate as a TLS server presents it. Renewed files take effect for the next connection.
+
+    `end_point` is the channel binding data of the context that `context` returned last.
+    """
+
+    def __init__(self, directory: str, protocols: list[str]) -> None:
+        self._paths = [Path(directory, "node.crt"), Path(directory, "node.key")]
+        self._protocols = protocols
+        self._signature = file_signature(self._paths)
+        self._context = self._load()
+
+    def _load(self) -> ssl.SSLContext:
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        context.load_cert_chain(self._paths[0], self._paths[1])
+        context.set_alpn_protocols(self._protocols)
+        self.end_point = server_end_point(self._paths[0])
+        return context
+
+    def context(self) -> ssl.SSLContext:
+        """Return the context for a new connection. Unusable files, which the node logs, leave the previous one."""
+        if (signature := file_signature(self._paths)) != self._signature:
+            self._signature = signature
+            with suppress(OSError, NodeError):
+                self._context = self._load()
+        return self._context

@@ -61,7 +61,7 @@ def find_quoted(text: str) -> Iterator[Quoted]:
         (start, position), token = match.span(), match[0]
         match match.lastgroup:
             case "comment":
-                position = _comment_end(text, start)
+                position = comment_end(text, start)
             case "brackets":
                 yield Quoted(start, position, token[1:-1], True)
             case "backticks":
@@ -77,7 +77,8 @@ def find_quoted(text: str) -> Iterator[Quoted]:
                 raise unterminated(start)
 
 
-def _comment_end(text: str, start: int) -> int:
+def comment_end(text: str, start: int) -> int:
+    """Return the end of the comment that opens at `start`. Comments nest. Raises 42601."""
     depth = 0
     for delimiter in _COMMENT_DELIMITER.finditer(text, start):
         depth += 1 if delimiter[0] == "/*" else -1

@@ -9,6 +9,7 @@ from argosy.sql.parser.expression import (
     location_of,
     unsupported,
 )
+from argosy.sql.parser.stored import parse_postgres_source, postgres_source
 
 
 class StoredExpressionParser(ExpressionParser):
@@ -31,3 +32,9 @@ class StoredExpressionParser(ExpressionParser):
                 ancestor = ancestor.parent
             raise unsupported(ancestor, f"a parameter in {self._context}")
         return super()._parse_node(parsed)
+
+
+def convert_stored_expression(parsed: Any, text: str, context: str) -> Any:
+    """Return the AST of an expression for the catalog, given sqlglot's tree and its text."""
+    source = postgres_source(text)
+    return StoredExpressionParser(context).parse(parsed) if source is None else parse_postgres_source(source, False)

@@ -7,7 +7,6 @@ on columns that it changes. A NULL result is not a violation.
 
 from collections.abc import Callable, Container
 from dataclasses import replace
-from functools import lru_cache
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
@@ -16,14 +15,13 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import Rows, compile_filter
 from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.parser import ast
-from argosy.sql.parser.parser import parse
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.storage.catalog import Check, Table
 from argosy.sql.storage.index_entries import format_key, tuple_getter
 
-PARSE_CACHE_SIZE = 512
 HINT_CHARS_MAX = 200
 
 
@@ -47,16 +45,10 @@ def add_check(table: Table, definition: ast.CheckDef) -> Table:
     return replace(table, checks=(*table.checks, Check(name, definition.text)))
 
 
-@lru_cache(PARSE_CACHE_SIZE)
-def _parse_check(text: str) -> Any:
-    (definition,) = parse(f"CREATE TABLE t (k INTEGER, CHECK {text})").statement.checks
-    return definition.condition
-
-
 def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.CheckConstraints | None:
     """Bind the table's constraints, or only those that use a `changed` column. Returns None if there are none."""
     fields = table_fields(table, table.name)
-    conditions = [(each, _bind_check(table, fields, _parse_check(each.text))) for each in table.checks]
+    conditions = [(each, _bind_check(table, fields, parse_stored_expression(each.text))) for each in table.checks]
     if changed is not None:
         conditions = [
             (each, condition)

@@ -3,7 +3,7 @@
 from itertools import accumulate
 
 from argosy.sql.parser import ast
-from argosy.sql.parser.ddl import StoredExpressionParser
+from argosy.sql.parser.ddl import convert_stored_expression
 from argosy.sql.parser.schema.changes import CreateIndex, IndexKey, SourceExpression
 from argosy.sql.parser.tokens import TokenReader
 
@@ -45,7 +45,7 @@ def read_expression(
     """Read an expression without subqueries and parameters. `context` names its place in error messages."""
     location = reader.location
     parsed, text = reader.parse(rule, end)
-    return SourceExpression(StoredExpressionParser(context).parse(parsed), text, location)
+    return SourceExpression(convert_stored_expression(parsed, text, context), text, location)
 
 
 def _is_bracketed(reader: TokenReader, length: int) -> bool:

@@ -8,6 +8,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.alter_table import parse_alter, read_cascade
 from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
+from argosy.sql.parser.stored import parse_postgres_source, postgres_source
 from argosy.sql.parser.tokens import TokenReader
 
 SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT")
@@ -63,7 +64,13 @@ def _create_view(reader: TokenReader, convert: ConvertQuery, replace: bool) -> c
             raise reader.unsupported("a parameter in a view")
     if [each.text.upper() for each in reader.tokens[-2:]] == ["CHECK", "OPTION"]:
         raise reader.unsupported("WITH CHECK OPTION")
-    query = _query(reader, convert, None)
+    if reader.at("POSTGRES", "("):
+        source = postgres_source(reader.parse("disjunction")[1])
+        if source is None:
+            raise reader.error("expected one string with a query in PostgreSQL's dialect")
+        query = parse_postgres_source(source, is_query=True)
+    else:
+        query = _query(reader, convert, None)
     return changes.CreateView(name, columns, query, reader.text_since(start), replace, if_not_exists)
 
 

@@ -10,7 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.calls import check_collation, parse_column_type
-from argosy.sql.parser.ddl import StoredExpressionParser
+from argosy.sql.parser.ddl import convert_stored_expression
 from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.sequence import read_sequence_options
 
@@ -109,7 +109,7 @@ def read_expression(reader: TokenReader, context: str, rule: str = "bitwise") ->
     for token in reader.tokens[start : reader.index]:
         if token.token_type.name in ("PLACEHOLDER", "COLON"):
             raise SqlError("0A000", f"a parameter in {context} is not supported", token.start)
-    return StoredExpressionParser(context).parse(parsed), text
+    return convert_stored_expression(parsed, text, context), text
 
 
 def _bracketed_expression(reader: TokenReader, context: str) -> tuple[Any, str]:

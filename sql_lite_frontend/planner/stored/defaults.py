@@ -50,7 +50,7 @@ def nextval_sequence(node: object) -> str:
     (argument,) = node.arguments
     while isinstance(argument, ast.Cast):
         argument = argument.argument
-    return object_name(argument.value) if isinstance(argument, ast.Constant) and argument.type is Type.TEXT else ""
+    return object_name(argument.value) if isinstance(argument, ast.Constant) and isinstance(argument.value, str) else ""
 
 
 def default_sequence(column: Column) -> str:

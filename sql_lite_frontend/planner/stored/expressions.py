@@ -6,16 +6,19 @@ from typing import Any
 
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser.parser import parse
+from argosy.sql.parser.stored import parse_postgres_source, postgres_source
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 
 PARSE_CACHE_SIZE = 512
-# The text before a stored expression when it is parsed. The locations in its AST include it.
+# The text before a stored expression of Argosy's dialect when it is parsed. The locations in its AST include it.
 EXPRESSION_PREFIX = "SELECT "
 
 
 @lru_cache(PARSE_CACHE_SIZE)
 def parse_stored_expression(text: str) -> Any:
-    """Return the AST of an expression's source text."""
+    """Return the AST of an expression's stored text, which is in either dialect."""
+    if (source := postgres_source(text)) is not None:
+        return parse_postgres_source(source, is_query=False)
     return parse(EXPRESSION_PREFIX + text).statement.outputs[0].expression
 
 

@@ -10,6 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
+from argosy.sql.parser.stored import parse_postgres_source, postgres_source
 from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
 from argosy.sql.storage.catalog import Schema, View
 from argosy.txn.client.transaction import KvTransaction
@@ -19,8 +20,9 @@ VIEWS_PER_STATEMENT_MAX = 256  # counting each use, also by other views
 
 @lru_cache(PARSE_CACHE_SIZE)
 def parse_view_query(text: str) -> Any:
-    """Return the AST of a view's query."""
-    return parse(text).statement
+    """Return the AST of a view's query, which is in either dialect."""
+    source = postgres_source(text)
+    return parse(text).statement if source is None else parse_postgres_source(source, is_query=True)
 
 
 def rewrite(node: Any, replacer: Callable[[Any], Any]) -> Any:

@@ -1,10 +1,11 @@
-"""Replacing names in stored SQL text. Everything else in the text stays as it was written."""
+"""Replacing names in stored SQL text of either dialect. Everything else in the text stays as it was written."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
+from argosy.sql.parser.postgres_tokens import Token, scan
+from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
 from argosy.sql.statements.sql_text import quote_identifier
@@ -12,26 +13,35 @@ from argosy.sql.statements.sql_text import quote_identifier
 Edit = tuple[int, int, str]  # the start and the end of a part of the text, and its replacement
 
 
-def dotted_name(tokens: list[Any], location: int) -> range:
+def _tokens(text: str) -> list[Token]:
+    """Return the tokens of a stored text. Like the locations in its AST, they refer to any PostgreSQL text inside."""
+    if (source := postgres_source(text)) is not None:
+        return scan(source)
+    return [Token(each.start, each.end + 1, text[each.start : each.end + 1].lower(), 0) for each in tokenize(text)]
+
+
+def _dotted_name(tokens: list[Token], location: int) -> range:
     """Return the indexes of the tokens of the name at `location`, such as `t.a`, without those of its dots."""
-    first = last = next(index for index, each in enumerate(tokens) if each.end >= location)
-    while first >= 2 and tokens[first - 1].token_type.name == "DOT":
+    first = last = next(index for index, each in enumerate(tokens) if each.end > location)
+    while first >= 2 and tokens[first - 1].word == ".":
         first -= 2
-    while last + 2 < len(tokens) and tokens[last + 1].token_type.name == "DOT":
+    while last + 2 < len(tokens) and tokens[last + 1].word == ".":
         last += 2
     return range(first, last + 1, 2)
 
 
 def _apply(text: str, edits: Iterable[Edit]) -> str:
+    source = postgres_source(text)
+    edited = text if source is None else source
     for start, end, replacement in sorted(set(edits), reverse=True):
-        text = text[:start] + replacement + text[end:]
-    return text
+        edited = edited[:start] + replacement + edited[end:]
+    return edited if source is None else embed_postgres(edited, text.startswith("("))
 
 
 def _columns(text: str) -> list[tuple[ast.Column, int]]:
-    """Return the column references of a stored expression, with their offsets in `text`."""
-    found = find_nodes(parse_stored_expression(text), ast.Column)
-    return [(each, each.location - len(EXPRESSION_PREFIX)) for each in found]
+    """Return the column references of a stored expression, with their offsets among its tokens."""
+    prefix = len(EXPRESSION_PREFIX) if postgres_source(text) is None else 0
+    return [(each, each.location - prefix) for each in find_nodes(parse_stored_expression(text), ast.Column)]
 
 
 def column_names(text: str) -> set[str]:
@@ -46,9 +56,9 @@ def rename_at(text: str, locations: Iterable[int], name: str) -> str:
 
 def replace_names(text: str, names: Mapping[int, str]) -> str:
     """Replace the last part of the name at each location."""
-    tokens = tokenize(text)
-    last_tokens = ((tokens[dotted_name(tokens, location)[-1]], name) for location, name in names.items())
-    return _apply(text, ((each.start, each.end + 1, quote_identifier(name)) for each, name in last_tokens))
+    tokens = _tokens(text)
+    last_tokens = ((tokens[_dotted_name(tokens, location)[-1]], name) for location, name in names.items())
+    return _apply(text, ((each.start, each.end, quote_identifier(name)) for each, name in last_tokens))
 
 
 def rename_column(text: str, old: str, new: str) -> str:
@@ -58,18 +68,18 @@ def rename_column(text: str, old: str, new: str) -> str:
 
 def without_qualifiers(text: str) -> str:
     """Remove the table name from the column references of a stored expression."""
-    tokens = tokenize(text)
-    names = [dotted_name(tokens, offset) for each, offset in _columns(text) if each.table]
+    tokens = _tokens(text)
+    names = [_dotted_name(tokens, offset) for each, offset in _columns(text) if each.table]
     return _apply(text, ((tokens[each[0]].start, tokens[each[-1]].start, "") for each in names))
 
 
 def replace_table(text: str, name: str, replacement: str) -> str:
     """Replace each reference to a table in a query. A reference without an alias gets the table's name as one."""
-    tokens, edits = tokenize(text), []
+    tokens, edits = _tokens(text), []
     for each in find_nodes(parse_view_query(text), ast.TableName):
         if each.name == name:
-            parts = dotted_name(tokens, each.location)
-            following = tokens[parts[-1] + 1].text.lower() if parts[-1] + 1 < len(tokens) else ""
+            parts = _dotted_name(tokens, each.location)
+            following = tokens[parts[-1] + 1].word.strip('"`[]') if parts[-1] + 1 < len(tokens) else ""
             alias = "" if each.alias != name or following in ("as", name.lower()) else f" AS {quote_identifier(name)}"
-            edits.append((tokens[parts[0]].start, tokens[parts[-1]].end + 1, replacement + alias))
+            edits.append((tokens[parts[0]].start, tokens[parts[-1]].end, replacement + alias))
     return _apply(text, edits)

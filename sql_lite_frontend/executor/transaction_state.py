@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
+from datetime import UTC, tzinfo
 from typing import Any, NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -46,6 +47,13 @@ class SessionState:
     def setting(self, name: str) -> str:
         """Return the value of a setting or a pragma."""
         return self.settings.get(name, default_value(name))
+
+    def zone(self, state: "TransactionState | None") -> tzinfo:
+        """Return the time zone that is in effect in `state`, or outside a transaction."""
+        return UTC
+
+    def notify(self, message: str, sqlstate: str = "00000") -> None:
+        """Send a notice to the client, if its protocol has notices."""
 
     @property
     def read_only(self) -> bool:
@@ -122,6 +130,7 @@ class TransactionState:
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
+        self.schema: Any = None  # It is set once the catalog version has been read.
         self._reserved_ts = 0
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
@@ -143,7 +152,7 @@ class TransactionState:
 
     def environment(self) -> Environment:
         """Return the clock and the randomness for a statement that starts now."""
-        environment = self._sources.environment(self._start_time)
+        environment = self._sources.environment(self._start_time, self.session.zone(self))
         self._start_time = environment.transaction_time
         return environment if self.session_functions is None else replace(environment, session=self.session_functions)
 
@@ -157,7 +166,8 @@ class TransactionState:
         """Return the value that a setting or a pragma has in this transaction."""
         if name == "transaction_read_only":
             return "on" if self.read_only else "off"
-        return self.modes.settings.get(name, self.session.setting(name))
+        local = self.modes.settings.get(name)
+        return self.session.setting(name) if local is None else local
 
     @property
     def enforces_foreign_keys(self) -> bool:

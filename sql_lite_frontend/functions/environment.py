@@ -6,6 +6,7 @@ which also keeps such calls out of constant folding. The simulator supplies its 
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import UTC, tzinfo
 from typing import Any
 from uuid import UUID
 
@@ -18,7 +19,7 @@ class Environment:
 
     `transaction_time` is the same for all statements of a transaction. `clock` returns the present time, and
     `random_bytes` returns the given number of random bytes. `session` calls `nextval` and its like by name, if the
-    statement calls any of them.
+    statement calls any of them. `zone` is the setting TimeZone.
     """
 
     transaction_time: float
@@ -26,6 +27,7 @@ class Environment:
     clock: Callable[[], float]
     random_bytes: Callable[[int], bytes]
     session: Callable[..., Any] | None = None
+    zone: tzinfo = UTC
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,10 +37,11 @@ class Sources:
     clock: Callable[[], float]
     random_bytes: Callable[[int], bytes]
 
-    def environment(self, transaction_time: float | None = None) -> Environment:
+    def environment(self, transaction_time: float | None = None, zone: tzinfo = UTC) -> Environment:
         """Return the environment of a statement that starts now. By default, its transaction starts with it."""
         now = self.clock()
-        return Environment(now if transaction_time is None else transaction_time, now, self.clock, self.random_bytes)
+        started = now if transaction_time is None else transaction_time
+        return Environment(started, now, self.clock, self.random_bytes, None, zone)
 
 
 def present_time(environment: Environment) -> float:

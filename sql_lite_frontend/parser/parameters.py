@@ -4,7 +4,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser.ast import Explain, Parameter
 
 Parameters = Sequence[Any] | Mapping[str, Any]
@@ -44,11 +46,17 @@ class ParameterSpec:
 
 @dataclass(frozen=True, slots=True)
 class CachedStatement:
-    """A parsed statement with its text and its parameter specification."""
+    """A parsed statement with its text and its parameter specification.
+
+    With `param_types`, it is planned for those types whatever the values are, and its plan is cached under `plan_key`.
+    """
 
     text: str
     statement: Any
     param_spec: ParameterSpec
+    dialect: Dialect = Dialect.ARGOSY
+    param_types: tuple[TypeInfo, ...] | None = None
+    plan_key: tuple[str, Any] | None = None
 
     def to_positional(self, params: Parameters) -> Sequence[Any]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""

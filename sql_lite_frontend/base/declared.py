@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
+from argosy.sql.base.floats import to_single
 from argosy.sql.base.interval import DAY_MICROS, Interval, round_micros, truncate
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, MICROSECOND, NUMERIC_DIGITS_MAX
@@ -18,7 +19,13 @@ from argosy.sql.base.values import INTEGER_MAX, MICROSECOND, NUMERIC_DIGITS_MAX
 CHAR_LENGTH_MAX = 1 << 20
 FRACTION_PLACES_MAX = 6
 UNSIGNED = "INTEGER UNSIGNED"
-INTEGER_RANGES = {"SMALLINT": (-(1 << 15), (1 << 15) - 1), UNSIGNED: (0, INTEGER_MAX)}
+NAME_BYTES_MAX = 63
+INTEGER_RANGES = {
+    "SMALLINT": (-(1 << 15), (1 << 15) - 1),
+    "INT4": (-(1 << 31), (1 << 31) - 1),
+    "OID": (0, (1 << 32) - 1),
+    UNSIGNED: (0, INTEGER_MAX),
+}
 INTERVAL_FIELDS = (
     "YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND", "YEAR TO MONTH", "DAY TO HOUR", "DAY TO MINUTE",
     "DAY TO SECOND", "HOUR TO MINUTE", "HOUR TO SECOND", "MINUTE TO SECOND",
@@ -119,9 +126,33 @@ def make_fit(declared: str, column: str | None) -> Callable[[Any], Any]:
         return partial(_fit_integer, name)
     if name.startswith("INTERVAL"):
         return partial(_fit_interval, name.split()[-1].lower(), FRACTION_PLACES_MAX if size is None else size)
+    if size is None:
+        return _POSTGRES_FITS.get(name, lambda value: value)
     if name in ("CHAR", "VARCHAR"):
         return partial(_fit_text, name, size, column)
     return partial(_fit_time if name == "TIME" else _fit_timestamp, size)
+
+
+def _fit_address(text: str) -> str:
+    from ipaddress import ip_interface
+
+    try:
+        address = ip_interface(text if "%" not in text else "")
+    except ValueError:
+        raise SqlError("22P02", f'invalid input syntax for type inet: "{text[:80]}"') from None
+    mapped = getattr(address.ip, "ipv4_mapped", None)
+    host, bits = f"::ffff:{mapped}" if mapped else str(address.ip), address.network.prefixlen
+    return host if bits == address.max_prefixlen else f"{host}/{bits}"
+
+
+# The declared types without a modifier that only PostgreSQL's dialect creates.
+_POSTGRES_FITS: dict[str, Callable[[Any], Any]] = {
+    "FLOAT4": to_single,
+    "BPCHAR": lambda text: text.rstrip(" "),
+    "NAME": lambda text: text.encode()[:NAME_BYTES_MAX].decode(errors="ignore"),
+    '"char"': lambda text: text[:1],
+    "INET": _fit_address,
+}
 
 
 def _fit_integer(name: str, value: int) -> int:

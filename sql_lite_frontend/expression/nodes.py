@@ -29,11 +29,7 @@ class Constant:
 
     value: Any
     type: Type
-
-    @property
-    def declared(self) -> str:
-        """The declared type, which a constant does not have."""
-        return ""
+    declared: str = ""
 
     @property
     def nullable(self) -> bool:

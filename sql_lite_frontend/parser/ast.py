@@ -100,6 +100,8 @@ class Cast:
     bytea: bool = False
     declared: str = ""  # as in sql_lite_frontend/base/declared.py
     dialect: Dialect = Dialect.ARGOSY
+    digits: int = 0  # those of NUMERIC(digits, scale), in PostgreSQL's dialect
+    scale: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +118,7 @@ class Subquery:
     location: int = -1
     operator: str = "="
     column: tuple[int, int] | None = None
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,6 +281,7 @@ class Values:
     limit: Any | None = None
     offset: Any | None = None
     location: int = -1
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)
@@ -291,6 +295,7 @@ class SetOperation:
     limit: Any | None = None
     offset: Any | None = None
     location: int = -1
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,6 +311,7 @@ class RecursiveQuery:
     limit: Any | None = None
     offset: Any | None = None
     location: int = -1
+    dialect: Dialect = Dialect.ARGOSY
 
 
 Query = Select | Values | SetOperation | RecursiveQuery
@@ -349,6 +355,7 @@ class Insert:
     returning: tuple[SelectItem, ...] = ()
     alternative: str = ""
     overriding: str = ""
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)
@@ -360,6 +367,7 @@ class Update:
     where: Any | None
     returning: tuple[SelectItem, ...] = ()
     others: Select | None = None
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ LINE_BREAK = re.compile(r"\r\n?|\n")
 
 SQLSTATE_NAMES = {
     "08006": "connection failure",
+    "08P01": "protocol violation",
     "0A000": "feature not supported",
     "21000": "cardinality violation",
     "22000": "data exception",
@@ -33,6 +34,7 @@ SQLSTATE_NAMES = {
     "22025": "invalid escape sequence",
     "2202E": "array subscript error",
     "22P02": "invalid text representation",
+    "22P03": "invalid binary representation",
     "22P04": "bad copy format",
     "22P05": "untranslatable character",
     "23502": "not-null violation",
@@ -43,12 +45,20 @@ SQLSTATE_NAMES = {
     "25006": "read-only transaction",
     "25P01": "no active transaction",
     "25P02": "in failed transaction",
+    "25P03": "idle transaction timeout",
+    "26000": "invalid statement name",
+    "28000": "invalid authorization",
+    "28P01": "invalid password",
     "2BP01": "dependent objects exist",
+    "34000": "invalid cursor name",
     "3B001": "invalid savepoint",
+    "3D000": "invalid database name",
+    "3F000": "invalid schema name",
     "40001": "serialization failure",
     "40003": "outcome unknown",
     "42501": "permission denied",
     "42601": "syntax error",
+    "42602": "invalid name",
     "42701": "duplicate name",
     "42702": "ambiguous column",
     "42703": "undefined column",
@@ -63,6 +73,9 @@ SQLSTATE_NAMES = {
     "42883": "undefined function",
     "428C9": "generated column",
     "42P01": "undefined table",
+    "42P02": "undefined parameter",
+    "42P03": "duplicate cursor",
+    "42P05": "duplicate prepared statement",
     "42P07": "duplicate table or index",
     "42P08": "ambiguous parameter",
     "42P10": "invalid column reference",
@@ -73,11 +86,18 @@ SQLSTATE_NAMES = {
     "42P20": "windowing error",
     "53100": "disk full",
     "53200": "out of memory",
+    "53300": "too many connections",
     "53400": "configured limit exceeded",
     "54000": "limit exceeded",
     "54001": "statement too complex",
     "55000": "object not ready",
+    "55P02": "setting cannot be changed",
+    "55P03": "lock not available",
     "57014": "statement cancelled",
+    "57P01": "server shutting down",
+    "57P03": "cannot connect now",
+    "57P05": "idle session timeout",
+    "XX000": "internal error",
 }
 
 SUGGESTION_CUTOFF = 0.8  # Minimum similarity for a "did you mean" suggestion.
@@ -135,7 +155,8 @@ def count_line_breaks(text: str) -> int:
 class SqlError(ArgosyError):
     """The failure of a statement. `state` is the SQLSTATE, and `offset` is the position in the text, if known.
 
-    `title` replaces the name of the SQLSTATE if the error has a more specific one.
+    `title` replaces the name of the SQLSTATE if the error has a more specific one. `fields` holds the further
+    parts of PostgreSQL's error reports: `detail`, `context`, `table`, `column`, `constraint` and so on.
     """
 
     def __init__(self, state: str, message: str, offset: int | None = None, hint: str = "", title: str = "") -> None:
@@ -147,6 +168,14 @@ class SqlError(ArgosyError):
         self.offset = offset if offset is None or offset >= 0 else None
         self.hint = hint
         self.text = ""
+        self.fields: dict[str, str] = {}
+        self.postgres_wording = state, message
+
+    def for_postgres(self, message: str = "", state: str = "", **fields: str) -> "SqlError":
+        """Set what PostgreSQL connections report, because their frameworks parse it, and return the error."""
+        self.postgres_wording = state or self.state, message or self.message
+        self.fields.update(fields)
+        return self
 
     def with_text(self, text: str) -> "SqlError":
         """Attach the statement text that `offset` refers to, and return the error."""

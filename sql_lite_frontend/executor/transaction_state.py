@@ -33,6 +33,7 @@ class SessionState:
     current_values: dict[int, int] = field(default_factory=dict)
     last_value: int | None = None
     last_row_id: int = 0
+    backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
 
     def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
         """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""

@@ -1,0 +1,39 @@
+"""The facts about a PostgreSQL session that the system tables and functions report."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+# A source of the rows of a system table. A row maps column names to values, and may leave out any column.
+RowSource = Callable[[], Iterable[Mapping[str, Any]]]
+
+
+class Role(NamedTuple):
+    """A user of the cluster, with its rights in SQL. `number` is unique and stable."""
+
+    name: str
+    number: int
+    is_admin: bool
+    can_read: bool
+    can_write: bool
+    can_login: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Backend:
+    """A session's identity and rights.
+
+    `roles` returns all users of the cluster, and is called only if the user is an admin. `settings`, `prepared` and
+    `cursors` return the rows of pg_settings, pg_prepared_statements and pg_cursors. A row of `settings` needs `name`,
+    `setting` and `reset_val`. The types in `prepared` are sequences of OIDs.
+    """
+
+    user: str = "argosy"
+    database: str = "argosy"
+    process_id: int = 0
+    is_admin: bool = True
+    can_write: bool = True
+    roles: Callable[[], Sequence[Role]] = tuple
+    settings: RowSource = tuple
+    prepared: RowSource = tuple
+    cursors: RowSource = tuple

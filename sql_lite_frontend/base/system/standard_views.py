@@ -1,0 +1,113 @@
+"""The supported views of `information_schema`, in the notation of sql_lite_frontend/base/system/relations.py."""
+
+STANDARD_VIEWS = """
+applicable_roles=13347 grantee role_name:name is_grantable:varchar
+attributes=13356 udt_catalog udt_schema udt_name attribute_name:name ordinal_position:int4 attribute_default is_nullable
+    data_type:varchar character_maximum_length character_octet_length:int4 character_set_catalog character_set_schema
+    character_set_name collation_catalog collation_schema collation_name:name numeric_precision numeric_precision_radix
+    numeric_scale datetime_precision:int4 interval_type:varchar interval_precision:int4 attribute_udt_catalog
+    attribute_udt_schema attribute_udt_name scope_catalog scope_schema scope_name:name maximum_cardinality:int4
+    dtd_identifier:name is_derived_reference_attribute:varchar
+character_sets=13361 character_set_catalog character_set_schema character_set_name character_repertoire form_of_use
+    default_collate_catalog default_collate_schema default_collate_name:name
+check_constraints=13371 constraint_catalog constraint_schema constraint_name:name check_clause:varchar
+collations=13376 collation_catalog collation_schema collation_name:name pad_attribute:varchar
+column_privileges=13396 grantor grantee table_catalog table_schema table_name column_name:name privilege_type
+    is_grantable:varchar
+column_udt_usage=13401 udt_catalog udt_schema udt_name table_catalog table_schema table_name column_name:name
+columns=13406 table_catalog table_schema table_name column_name:name ordinal_position:int4 column_default is_nullable
+    data_type:varchar character_maximum_length character_octet_length numeric_precision numeric_precision_radix
+    numeric_scale datetime_precision:int4 interval_type:varchar interval_precision:int4 character_set_catalog
+    character_set_schema character_set_name collation_catalog collation_schema collation_name domain_catalog
+    domain_schema domain_name udt_catalog udt_schema udt_name scope_catalog scope_schema scope_name:name
+    maximum_cardinality:int4 dtd_identifier:name is_self_referencing is_identity identity_generation identity_start
+    identity_increment identity_maximum identity_minimum identity_cycle is_generated generation_expression
+    is_updatable:varchar
+constraint_column_usage=13411 table_catalog table_schema table_name column_name constraint_catalog constraint_schema
+    constraint_name:name
+constraint_table_usage=13416 table_catalog table_schema table_name constraint_catalog constraint_schema
+    constraint_name:name
+domain_constraints=13421 constraint_catalog constraint_schema constraint_name domain_catalog domain_schema
+    domain_name:name is_deferrable initially_deferred:varchar
+domains=13430 domain_catalog domain_schema domain_name:name data_type:varchar character_maximum_length
+    character_octet_length:int4 character_set_catalog character_set_schema character_set_name collation_catalog
+    collation_schema collation_name:name numeric_precision numeric_precision_radix numeric_scale datetime_precision:int4
+    interval_type:varchar interval_precision:int4 domain_default:varchar udt_catalog udt_schema udt_name scope_catalog
+    scope_schema scope_name:name maximum_cardinality:int4 dtd_identifier:name
+element_types=13603 object_catalog object_schema object_name:name object_type:varchar collection_type_identifier:name
+    data_type:varchar character_maximum_length character_octet_length:int4 character_set_catalog character_set_schema
+    character_set_name collation_catalog collation_schema collation_name:name numeric_precision numeric_precision_radix
+    numeric_scale datetime_precision:int4 interval_type:varchar interval_precision:int4 udt_catalog udt_schema udt_name
+    scope_catalog scope_schema scope_name:name maximum_cardinality:int4 dtd_identifier:name
+enabled_roles=13435 role_name:name
+foreign_servers=13637 foreign_server_catalog foreign_server_name foreign_data_wrapper_catalog
+    foreign_data_wrapper_name:name foreign_server_type foreign_server_version:varchar authorization_identifier:name
+foreign_tables=13650 foreign_table_catalog foreign_table_schema foreign_table_name foreign_server_catalog
+    foreign_server_name:name
+information_schema_catalog_name=13338 catalog_name:name
+key_column_usage=13439 constraint_catalog constraint_schema constraint_name table_catalog table_schema table_name
+    column_name:name ordinal_position position_in_unique_constraint:int4
+parameters=13444 specific_catalog specific_schema specific_name:name ordinal_position:int4 parameter_mode is_result
+    as_locator:varchar parameter_name:name data_type:varchar character_maximum_length character_octet_length:int4
+    character_set_catalog character_set_schema character_set_name collation_catalog collation_schema collation_name:name
+    numeric_precision numeric_precision_radix numeric_scale datetime_precision:int4 interval_type:varchar
+    interval_precision:int4 udt_catalog udt_schema udt_name scope_catalog scope_schema scope_name:name
+    maximum_cardinality:int4 dtd_identifier:name parameter_default:varchar
+referential_constraints=13449 constraint_catalog constraint_schema constraint_name unique_constraint_catalog
+    unique_constraint_schema unique_constraint_name:name match_option update_rule delete_rule:varchar
+role_column_grants=13454 grantor grantee table_catalog table_schema table_name column_name:name privilege_type
+    is_grantable:varchar
+role_routine_grants=13468 grantor grantee specific_catalog specific_schema specific_name routine_catalog routine_schema
+    routine_name:name privilege_type is_grantable:varchar
+role_table_grants=13531 grantor grantee table_catalog table_schema table_name:name privilege_type is_grantable
+    with_hierarchy:varchar
+role_usage_grants=13569 grantor grantee object_catalog object_schema object_name:name object_type privilege_type
+    is_grantable:varchar
+routine_privileges=13463 grantor grantee specific_catalog specific_schema specific_name routine_catalog routine_schema
+    routine_name:name privilege_type is_grantable:varchar
+routines=13487 specific_catalog specific_schema specific_name routine_catalog routine_schema routine_name:name
+    routine_type:varchar module_catalog module_schema module_name udt_catalog udt_schema udt_name:name data_type:varchar
+    character_maximum_length character_octet_length:int4 character_set_catalog character_set_schema character_set_name
+    collation_catalog collation_schema collation_name:name numeric_precision numeric_precision_radix numeric_scale
+    datetime_precision:int4 interval_type:varchar interval_precision:int4 type_udt_catalog type_udt_schema type_udt_name
+    scope_catalog scope_schema scope_name:name maximum_cardinality:int4 dtd_identifier:name routine_body
+    routine_definition external_name external_language parameter_style is_deterministic sql_data_access is_null_call
+    sql_path schema_level_routine:varchar max_dynamic_result_sets:int4 is_user_defined_cast is_implicitly_invocable
+    security_type:varchar to_sql_specific_catalog to_sql_specific_schema to_sql_specific_name:name as_locator:varchar
+    created last_altered:timestamptz new_savepoint_level is_udt_dependent result_cast_from_data_type
+    result_cast_as_locator:varchar result_cast_char_max_length result_cast_char_octet_length:int4
+    result_cast_char_set_catalog result_cast_char_set_schema result_cast_char_set_name result_cast_collation_catalog
+    result_cast_collation_schema result_cast_collation_name:name result_cast_numeric_precision
+    result_cast_numeric_precision_radix result_cast_numeric_scale result_cast_datetime_precision:int4
+    result_cast_interval_type:varchar result_cast_interval_precision:int4 result_cast_type_udt_catalog
+    result_cast_type_udt_schema result_cast_type_udt_name result_cast_scope_catalog result_cast_scope_schema
+    result_cast_scope_name:name result_cast_maximum_cardinality:int4 result_cast_dtd_identifier:name
+schemata=13492 catalog_name schema_name schema_owner default_character_set_catalog default_character_set_schema
+    default_character_set_name:name sql_path:varchar
+sequences=13496 sequence_catalog sequence_schema sequence_name:name data_type:varchar numeric_precision
+    numeric_precision_radix numeric_scale:int4 start_value minimum_value maximum_value increment cycle_option:varchar
+table_constraints=13521 constraint_catalog constraint_schema constraint_name table_catalog table_schema table_name:name
+    constraint_type is_deferrable initially_deferred enforced nulls_distinct:varchar
+table_privileges=13526 grantor grantee table_catalog table_schema table_name:name privilege_type is_grantable
+    with_hierarchy:varchar
+tables=13535 table_catalog table_schema table_name:name table_type:varchar self_referencing_column_name:name
+    reference_generation:varchar user_defined_type_catalog user_defined_type_schema user_defined_type_name:name
+    is_insertable_into is_typed commit_action:varchar
+triggered_update_columns=13545 trigger_catalog trigger_schema trigger_name event_object_catalog event_object_schema
+    event_object_table event_object_column:name
+triggers=13550 trigger_catalog trigger_schema trigger_name:name event_manipulation:varchar event_object_catalog
+    event_object_schema event_object_table:name action_order:int4 action_condition action_statement action_orientation
+    action_timing:varchar action_reference_old_table action_reference_new_table action_reference_old_row
+    action_reference_new_row:name created:timestamptz
+usage_privileges=13564 grantor grantee object_catalog object_schema object_name:name object_type privilege_type
+    is_grantable:varchar
+user_defined_types=13573 user_defined_type_catalog user_defined_type_schema user_defined_type_name:name
+    user_defined_type_category is_instantiable is_final ordering_form ordering_category:varchar ordering_routine_catalog
+    ordering_routine_schema ordering_routine_name:name reference_type data_type:varchar character_maximum_length
+    character_octet_length:int4 character_set_catalog character_set_schema character_set_name collation_catalog
+    collation_schema collation_name:name numeric_precision numeric_precision_radix numeric_scale datetime_precision:int4
+    interval_type:varchar interval_precision:int4 source_dtd_identifier ref_dtd_identifier:name
+view_table_usage=13588 view_catalog view_schema view_name table_catalog table_schema table_name:name
+views=13593 table_catalog table_schema table_name:name view_definition check_option is_updatable is_insertable_into
+    is_trigger_updatable is_trigger_deletable is_trigger_insertable_into:varchar
+"""

@@ -2,21 +2,12 @@
 
 from typing import TYPE_CHECKING
 
-from argosy.node.base.coroutine import Coro
-from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
+from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import QUORUM_HINT, Unavailable
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncRunner
     from argosy.api.sync import Runner
-
-
-def _fetch_version(database: KvDatabase) -> Coro[int]:
-    reply = yield from database.router.call_pd(GetClusterVersion(), database.timeout)
-    if not isinstance(reply, UpgradeStatus):
-        raise Unavailable(f"timed out waiting for the cluster version from the placement driver; {QUORUM_HINT}")
-    return reply.version
 
 
 class ClusterMethods:
@@ -27,7 +18,7 @@ class ClusterMethods:
 
     def cluster_version(self) -> int:
         """Return the cluster version, which never decreases. An operation of a later one raises `ClusterTooOld`."""
-        return self._runner.run(_fetch_version(self._core))
+        return self._runner.run(fetch_cluster_version(self._core))
 
 
 class AsyncClusterMethods:
@@ -38,4 +29,4 @@ class AsyncClusterMethods:
 
     async def cluster_version(self) -> int:
         """Return the cluster version, as `Database.cluster_version` does."""
-        return await self._runner.run(_fetch_version(self._core))
+        return await self._runner.run(fetch_cluster_version(self._core))

@@ -64,6 +64,16 @@ _SPELLINGS = {
     (Type.ANY, ""): "ANY, NUM",  # SQLite's CREATE TABLE ... AS declares decimals, dates and booleans as NUM.
 }
 TYPE_NAMES = {name: meaning for meaning, names in _SPELLINGS.items() for name in names.split(", ")}
+# The declared types that only PostgreSQL's dialect creates. Here their plain names mean wider types.
+POSTGRES_TYPES = {
+    **dict.fromkeys(("INT4", "OID", "XID"), Type.INTEGER),
+    **dict.fromkeys(("VARCHAR", "BPCHAR", "NAME", '"char"', "INET"), Type.TEXT),
+    "FLOAT4": Type.REAL,
+}
+POSTGRES_SPELLINGS = {each: "PG_" + each.strip('"').upper() for each in POSTGRES_TYPES}
+TYPE_NAMES |= {POSTGRES_SPELLINGS[declared]: (kind, declared) for declared, kind in POSTGRES_TYPES.items()}
+# Maps the declared type of an integer column to that of its sequence.
+SEQUENCE_TYPES = {"SMALLINT": "SMALLINT", "INT4": "INTEGER", "": ""}
 # Names of several words that are recognized only so that the error can give them in full.
 REFUSED_TYPE_NAMES = ("TIME WITH TIME ZONE", "BIT VARYING")
 
@@ -92,7 +102,7 @@ def resolve_type(name: str, sizes: Sequence[int], location: int) -> ColumnType:
         return ColumnType(kind, digits, scale)
     # The numbers of INT(11), FLOAT(24) and BLOB(100) describe a display width or a least capacity, which is met.
     if not sizes or (kind in (Type.INTEGER, Type.REAL, Type.BLOB, Type.TEXT) and canonical not in ("CHAR", "VARCHAR")):
-        says_more = canonical in INTEGER_RANGES or canonical.startswith("INTERVAL ")
+        says_more = canonical in INTEGER_RANGES or canonical.startswith("INTERVAL ") or name.startswith("PG_")
         return ColumnType(kind, declared=canonical if says_more else "")
     if not canonical or len(sizes) > 1:
         raise SqlError("42601", f"type {name} does not take {'two numbers' if canonical else 'a length'}", location)

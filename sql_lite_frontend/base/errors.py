@@ -76,6 +76,7 @@ SQLSTATE_NAMES = {
     "42P02": "undefined parameter",
     "42P03": "duplicate cursor",
     "42P05": "duplicate prepared statement",
+    "42P06": "duplicate schema",
     "42P07": "duplicate table or index",
     "42P08": "ambiguous parameter",
     "42P10": "invalid column reference",

@@ -36,6 +36,7 @@ class EngineResources:
         self.table_sizes = TableSizes(self.now)
         self.rng = router.rng
         self.ended_leases: list[bytes] = []  # unpublished storage that may have to be reclaimed
+        self.cluster_version = 0  # the highest that a schema change has seen
         self.load_limits = LoadLimits()
         self.sources = SYSTEM_SOURCES
         self._statement_cache = StatementCache()

@@ -46,6 +46,8 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
             yield from truncate(context, statement)
         case changes.Comment():
             yield from set_comment(context, statement)
+        case changes.NoChange(notice):
+            context.state.session.notify(notice)
     return -1
 
 
@@ -53,7 +55,10 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     """Create a table, whose storage is unpublished until the commit. Returns whether it is new."""
     schema, transaction, name = context.schema, context.transaction, statement.table.name
     old = yield from schema.table(transaction, name)
-    yield from create_table(statement, context.state, context.rng)
+    for key in statement.foreign_keys if context.is_postgres and old is None else ():
+        if key.parent.name != name:  # Only SQLite's scripts reference a table that they create later.
+            yield from context.table(key.parent)
+    yield from create_table(statement, context.state, context.rng, context.is_postgres)
     new = None if old is not None else (yield from schema.table(transaction, name))
     if new is not None:
         context.loading.add_storage(table_prefix(new.storage_id))

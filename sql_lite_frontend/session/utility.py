@@ -1,9 +1,11 @@
 """Dispatch of the statements that have no cached plan: schema changes, EXPLAIN and SHOW."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.calls import SessionCalls
@@ -21,6 +23,8 @@ from argosy.sql.statements.explain import Profiler, count_rows, format_plan, loc
 from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.versions import POSTGRES_VERSION, needs_postgres_version
+from argosy.txn.client.cluster_version import fetch_cluster_version
 
 TEXT = TypeInfo(Type.TEXT)
 
@@ -51,10 +55,24 @@ def execute_utility(
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)
             return Result(())
-    context = schema_context(state, engine)
-    if (text := (yield from respelled_text(context, parsed.statement, parsed.text))) != parsed.text:
+    context = replace(schema_context(state, engine), dialect=parsed.dialect)
+    if context.is_postgres or needs_postgres_version(parsed.statement):
+        yield from _require_postgres_version(engine)
+    if (
+        not context.is_postgres
+        and (text := (yield from respelled_text(context, parsed.statement, parsed.text))) != parsed.text
+    ):
         parsed = engine.parse(text)
     return Result((), (yield from change_schema(parsed, params, context)))
+
+
+def _require_postgres_version(engine: EngineResources) -> Coro[None]:
+    """Raise 0A000 while the cluster could still be rolled back to a release that cannot read the new descriptors."""
+    if engine.cluster_version < POSTGRES_VERSION:
+        engine.cluster_version = yield from fetch_cluster_version(engine.database)
+    if engine.cluster_version < POSTGRES_VERSION:
+        message = f"this schema change needs cluster version {POSTGRES_VERSION}, and it is {engine.cluster_version}"
+        raise SqlError("0A000", message, hint="finish the upgrade of all nodes; see `argosy upgrade status`")
 
 
 def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources) -> Coro[list[str]]:

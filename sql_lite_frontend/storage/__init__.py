@@ -2,6 +2,7 @@
 
 descriptors.py          the descriptors of tables, views and sequences
 descriptor_encoding.py  their stored form
+versions.py             which descriptors need a later cluster version
 catalog.py              reads of the catalog, the catalog version and the schema cache
 catalog_writes.py       changes to the catalog
 counters.py             the counters of sequences and row ids

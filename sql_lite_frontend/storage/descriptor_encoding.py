@@ -2,7 +2,8 @@
 
 Format 4 stores a descriptor as (field name, value) pairs, without the fields that have their default. Format 3 stores a
 table as a tuple of fixed fields. It is written whenever it holds the whole descriptor, so that clients of earlier
-releases can use every table that needs no newer feature.
+releases can use every table that needs no newer feature. Format 5 is format 4 for a descriptor that has a type or a
+text of PostgreSQL's dialect, which makes the clients that would misread it refuse it.
 """
 
 import re
@@ -16,9 +17,10 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.storage.descriptors import Check, Column, Index, Sequence, Table, View
+from argosy.sql.storage.versions import needs_postgres_version
 
 T = TypeVar("T")
-TUPLE_FORMAT, NAMED_FORMAT = 3, 4
+TUPLE_FORMAT, NAMED_FORMAT, POSTGRES_FORMAT = 3, 4, 5
 TUPLE_FORMAT_TYPES = frozenset({"BOOLEAN", "INTEGER", "NUMERIC", "REAL", "TEXT", "BLOB", "DATE", "TIMESTAMP"})
 # Format 3 does not tell a UNIQUE constraint from a unique index, except by the generated name.
 GENERATED_UNIQUE_NAME = re.compile(r"_key\d*$")
@@ -29,7 +31,8 @@ _field_types = cache(get_type_hints)
 def encode_table(table: Table) -> bytes:
     """Encode a table descriptor in the oldest format that holds it."""
     parts = _to_tuple(table)
-    if all(each.type.value in TUPLE_FORMAT_TYPES for each in table.columns) and _from_tuple(*parts) == table:
+    has_old_types = all(each.type.value in TUPLE_FORMAT_TYPES for each in table.columns)
+    if has_old_types and _from_tuple(*parts) == table and not needs_postgres_version(table):
         return encode_plain((TUPLE_FORMAT, *parts))
     return encode_descriptor(table)
 
@@ -41,14 +44,16 @@ def decode_table(stored: bytes) -> Table:
 
 
 def encode_descriptor(descriptor: Table | View | Sequence) -> bytes:
-    """Encode a descriptor in format 4."""
-    return encode_plain((NAMED_FORMAT, _to_plain(descriptor)))
+    """Encode a descriptor in format 4 or 5."""
+    return encode_plain(
+        (POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT, _to_plain(descriptor))
+    )
 
 
 def decode_descriptor(kind: type[T], stored: bytes) -> T:
-    """Decode a descriptor of format 4. Raises 0A000 if it needs a later release."""
+    """Decode a descriptor of format 4 or 5. Raises 0A000 if it needs a later release."""
     version, *parts = decode_plain(stored)
-    if version != NAMED_FORMAT:
+    if version not in (NAMED_FORMAT, POSTGRES_FORMAT):
         raise _too_new(f"format {version}")
     descriptor: T = _from_plain(kind, parts[0])
     return descriptor

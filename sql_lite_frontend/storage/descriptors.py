@@ -3,14 +3,14 @@
 A new field needs a default, and nothing else: descriptors are stored by field name, without the fields that have their
 default (sql_lite_frontend/storage/descriptor_encoding.py). A field's name is therefore part of the stored format.
 
-Expressions and queries are stored as SQL text, with the `dialect` that they are written in. The empty dialect is that
-of docs/sql.md.
+Expressions and queries are stored as SQL text, which shows its dialect (sql_lite_frontend/parser/stored.py).
 """
 
 from collections.abc import Sequence as Items
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from argosy.sql.base.declared import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, index_prefix
@@ -49,7 +49,6 @@ class Column:
     hidden: bool = False
     declared: str = ""
     default_text: str = ""
-    dialect: str = ""
     identity: str = ""
     sequence: str = ""
     comment: str = ""
@@ -99,7 +98,6 @@ class Index:
     predicate: str = ""
     inputs: tuple[int, ...] = ()
     included: tuple[int, ...] = ()
-    dialect: str = ""
     comment: str = ""
 
     @property
@@ -141,7 +139,6 @@ class Check:
 
     name: str
     text: str
-    dialect: str = ""
     validated: bool = True
     comment: str = ""
 
@@ -186,6 +183,7 @@ class Table:
     - `primary_key` holds the positions of the key columns, in key order. `indexes` holds the secondary indexes.
     - `past_layouts[n]` describes the rows of layout version n. New rows have version `len(past_layouts)`.
     - `primary_key_name` is empty if the constraint has its default name.
+    - `short_names` means that generated names follow PostgreSQL's rule, whose parser cuts a name after 63 bytes.
     """
 
     id: int
@@ -202,6 +200,7 @@ class Table:
     primary_key_comment: str = ""
     foreign_keys: tuple[ForeignKey, ...] = ()
     comment: str = ""
+    short_names: bool = False
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""
@@ -311,7 +310,17 @@ class Table:
         """Generate a name for an unnamed constraint. `count` is the number of earlier candidates that were taken."""
         suffix = f"_{kind}{count or ''}"
         parts = (self.columns[each].name if each < FIRST_EXPRESSION else "expr" for each in positions)
+        if self.short_names:
+            return _short_name(self.name, "_".join(parts), suffix)
         return "_".join((self.name, *parts)).encode()[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix
+
+
+def _short_name(table: str, columns: str, suffix: str) -> str:
+    """Join the parts of a name. If it would be too long, the longer of the first two loses its end first."""
+    first, second = table.encode(), columns.encode()
+    room = POSTGRES_NAME_BYTES_MAX - len(suffix) - bool(second)
+    second = second[: max(room // 2, room - len(first))]
+    return "_".join(each.decode(errors="ignore") for each in (first[: room - len(second)], second) if each) + suffix
 
 
 class Reference(NamedTuple):
@@ -333,7 +342,6 @@ class View:
     text: str
     columns: tuple[Column, ...]
     dependencies: tuple[str, ...] = ()
-    dialect: str = ""
     comment: str = ""
 
 

@@ -170,4 +170,11 @@ class Alter:
     if_exists: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class NoChange:
+    """A statement with IF EXISTS or IF NOT EXISTS that never has anything to do."""
+
+    notice: str
+
+
 SchemaChange = CreateIndex | CreateView | CreateTableAs | Drop | Truncate | Comment | Alter

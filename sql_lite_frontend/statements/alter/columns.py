@@ -63,7 +63,10 @@ def _value_in_old_rows(context: SchemaContext, column: Column) -> bytes | None:
 
 
 def drop_column(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:
-    """Drop a column with the indexes and constraints that involve no other. Anything else on it needs CASCADE."""
+    """Drop a column with the indexes and constraints that involve no other. Anything else on it needs CASCADE.
+
+    In PostgreSQL's dialect, all indexes and constraints of the table that involve the column go with it.
+    """
     name, location = action.member.name, action.member.location
     if action.if_exists and not has_column(table, name):
         return
@@ -85,7 +88,7 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
             yield from drop_column(context, (yield from context.current(table)), drop)
     for kind, constraint, names in _constraint_columns(table):
         if name in names:
-            if len(names) > 1:
+            if len(names) > 1 and not context.is_postgres:
                 require_cascade(f"{kind} {constraint}")
             drop = changes.DropMember("constraint", ast.Column("", constraint, location), True, action.cascade)
             yield from drop_constraint(context, (yield from context.current(table)), drop)

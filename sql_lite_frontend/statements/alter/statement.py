@@ -10,7 +10,7 @@ from argosy.sql.statements.alter import columns, constraints, renaming
 from argosy.sql.statements.alter.shape import has_column
 from argosy.sql.statements.alter.types import set_type
 from argosy.sql.statements.schema.context import SchemaContext
-from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.catalog import Table, all_tables
 
 
 def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
@@ -35,11 +35,13 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
 def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
     target = statement.target
     found = yield from context.schema.index(context.transaction, target.name)
-    if found is None and not statement.if_exists:
+    tables = [found[0]] if found else (yield from all_tables(context.transaction))
+    table = next((each for each in tables if found or each.primary_key_constraint == target.name), None)
+    if table is None and not statement.if_exists:
         raise SqlError("42704", f"index {target.name} does not exist", target.location)
     for action in statement.actions:
-        if found is not None:
-            yield from renaming.rename_constraint(context, found[0], ast.Column("", target.name), action.name)
+        if table is not None:
+            yield from renaming.rename_constraint(context, table, ast.Column("", target.name), action.name)
 
 
 def _apply(context: SchemaContext, table: Table, action: Any) -> Coro[object]:

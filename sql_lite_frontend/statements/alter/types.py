@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.declared import split_declared
+from argosy.sql.base.declared import SEQUENCE_TYPES, split_declared
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.parser import ast
@@ -33,8 +33,8 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     new = replace(old, type=wanted.type, digits=wanted.digits, scale=wanted.scale, declared=wanted.declared)
     if new.type is not Type.INTEGER and (old.identity or old.autoincrement):
         raise SqlError("42P16", f"column {old.name} draws from a sequence, so it must be an integer", location)
-    if old.identity and "SMALLINT" in (old.declared, new.declared):
-        declared = "SMALLINT" if new.declared == "SMALLINT" else ""
+    declared = SEQUENCE_TYPES.get(new.declared, "")
+    if old.identity and declared != SEQUENCE_TYPES.get(old.declared, ""):
         yield from change_sequence(old.sequence, (("declared", declared),), context.state, context.rng)
     if _is_widening(old, new) and _keeps_values(action):
         context.save(table, with_column(table, position, new))
@@ -58,7 +58,9 @@ def _is_widening(old: Column, new: Column) -> bool:
     if old.type is not new.type or (new.digits and not (old.scale == new.scale and 0 < old.digits <= new.digits)):
         return False
     (old_name, old_size), (new_name, new_size) = split_declared(old.declared), split_declared(new.declared)
-    return not new_name or (old_name == new_name and (old_size or 0) <= (new_size or 0))
+    return not new_name or (
+        old_name == new_name and (new_size is None or (old_size is not None and old_size <= new_size))
+    )
 
 
 def _keeps_values(action: SetType) -> bool:

@@ -16,7 +16,7 @@ from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import coerce_default, nextval_sequence, nextval_text
-from argosy.sql.planner.stored.expressions import row_binder
+from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
 from argosy.sql.statements.definition.sequences import create_owned_sequence
 from argosy.sql.storage.catalog import Column, Schema, Table
@@ -51,12 +51,13 @@ def build_column(table: Table, definition: ast.ColumnDef, state: TransactionStat
 def with_default(column: Column, default: Any, text: str, state: TransactionState, location: int) -> Coro[Column]:
     """Return the column with a default, given as an AST and as text. A constant one is stored as its value."""
     context = PlanContext({}, (), {}, plan_query)
-    value = coerce_default(column, ClauseBinder(context, Scope()).bind(default), location)
-    if not context.extra_params:
-        return replace(column, default=encode_constant(column.type, compile_scalar(value)(())), default_text="")
     if sequence := nextval_sequence(default):
         yield from require_sequence(sequence, Schema(caching=False), state.transaction)
         text = nextval_text(sequence)
+        default = parse_stored_expression(text)
+    value = coerce_default(column, ClauseBinder(context, Scope()).bind(default), location)
+    if not context.extra_params:
+        return replace(column, default=encode_constant(column.type, compile_scalar(value)(())), default_text="")
     return replace(column, default=b"", default_text=text)
 
 

@@ -9,6 +9,7 @@ from itertools import count
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.declared import SEQUENCE_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.executor.generation.keys import require_sequence
@@ -47,7 +48,7 @@ def create_owned_sequence(
     table: Table, column: Column, options: ast.SequenceOptions, state: TransactionState, rng: Rng
 ) -> Coro[str]:
     """Create the sequence of a column, and return its name. The caller stores that name in the column."""
-    settings = {"declared": "SMALLINT" if column.declared == "SMALLINT" else "", **dict(options)}
+    settings = {"declared": SEQUENCE_TYPES.get(column.declared, ""), **dict(options)}
     name, numbers = settings.get("name", ""), count()
     while not name:
         name = replace(table, columns=(column,)).constraint_name((0,), "seq", next(numbers))

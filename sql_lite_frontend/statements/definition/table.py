@@ -16,8 +16,8 @@ from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_writes import Rng, allocate_id, put_table
 
 
-def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng) -> Coro[None]:
-    """Execute CREATE TABLE. Raises 42P07, 42P16 and others."""
+def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng, short_names: bool) -> Coro[None]:
+    """Execute CREATE TABLE. `short_names` is as in `Table`. Raises 42P07, 42P16 and others."""
     name, transaction = statement.table.name, state.transaction
     if not statement.columns:  # This is a dump's sqlite_sequence, which needs no table.
         return
@@ -26,7 +26,7 @@ def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng) 
             return
         hint = "use CREATE TABLE IF NOT EXISTS to ignore an existing table"
         raise SqlError("42P07", f"{kind} {name} already exists", statement.table.location, hint)
-    table = yield from _with_columns(statement, state, rng)
+    table = yield from _with_columns(statement, state, rng, short_names)
     for each in statement.indexes:
         table = yield from add_index(table, each, transaction, constraint=True)
     for check in statement.checks:
@@ -37,7 +37,7 @@ def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng) 
     state.schedule(new_storage=state.pending.new_storage | {table.storage_id})
 
 
-def _with_columns(statement: ast.CreateTable, state: TransactionState, rng: Rng) -> Coro[Table]:
+def _with_columns(statement: ast.CreateTable, state: TransactionState, rng: Rng, short_names: bool) -> Coro[Table]:
     """Return the table with its columns and its primary key, which is a hidden row id if none was declared."""
     if len(statement.columns) > COLUMNS_MAX:
         raise SqlError("54000", f"a table can have at most {COLUMNS_MAX} columns", statement.table.location)
@@ -46,7 +46,8 @@ def _with_columns(statement: ast.CreateTable, state: TransactionState, rng: Rng)
         if each.name in names[:position]:
             raise SqlError("42701", f"column {each.name} is defined more than once", each.location)
     key = column_positions(names, statement.primary_key, "the primary key")
-    table, columns = Table((yield from allocate_id(state.transaction)), statement.table.name, (), key), []
+    table = Table((yield from allocate_id(state.transaction)), statement.table.name, (), key, short_names=short_names)
+    columns = []
     for position, each in enumerate(statement.columns):
         definition, is_only_key = replace(each, not_null=each.not_null or position in key), key == (position,)
         if each.generation == "autoincrement" and not is_only_key:

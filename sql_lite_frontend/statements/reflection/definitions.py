@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from itertools import takewhile
 
+from argosy.sql.base.declared import POSTGRES_SPELLINGS
 from argosy.sql.base.types import Type
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.defaults import default_sequence
@@ -103,6 +104,8 @@ def foreign_key_text(table: Table, key: ForeignKey) -> str:
 
 def _column_definition(table: Table, column: Column, catalog: Catalog, script: bool) -> str:
     name, kind = quote_identifier(column.name), format_type(column)
+    if column.declared in POSTGRES_SPELLINGS:
+        kind = kind.replace(column.declared, POSTGRES_SPELLINGS[column.declared])
     if is_serial(table, column, catalog):
         return f"{name} {'SMALLSERIAL' if column.declared else 'SERIAL'}"
     is_key = column.type is Type.INTEGER and table.primary_key == (table.columns.index(column),)

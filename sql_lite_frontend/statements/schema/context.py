@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
@@ -27,6 +28,12 @@ class SchemaContext:
     loading: LoadingTransaction
     rng: Rng
     schema: Schema = field(default_factory=lambda: Schema(caching=False))
+    dialect: Dialect = Dialect.ARGOSY
+
+    @property
+    def is_postgres(self) -> bool:
+        """Whether PostgreSQL's rules apply, without the allowances for SQLite's scripts."""
+        return self.dialect is Dialect.POSTGRES
 
     @property
     def transaction(self) -> KvTransaction:

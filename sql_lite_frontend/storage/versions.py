@@ -1,0 +1,38 @@
+"""The descriptors that need cluster version 2, because the previous release would misread them."""
+
+from collections.abc import Iterator
+from dataclasses import fields, is_dataclass
+from typing import Any
+
+from argosy.sql.base.declared import POSTGRES_TYPES
+from argosy.sql.base.types import Type
+from argosy.sql.parser.stored import postgres_source
+
+POSTGRES_VERSION = 2
+_TEXT_FIELDS = ("text", "default_text", "generated", "generated_text", "predicate")
+
+
+def needs_postgres_version(node: Any) -> bool:
+    """Return whether a descriptor, or the AST of a schema change, has a type or a text of PostgreSQL's dialect."""
+    return any(_is_postgres(name, value) for name, value in _leaves(node))
+
+
+def _is_postgres(field: str, value: Any) -> bool:
+    if isinstance(value, Type):
+        return value.element is not None
+    if not isinstance(value, str):
+        return False
+    return value in POSTGRES_TYPES if field == "declared" else field in _TEXT_FIELDS and bool(postgres_source(value))
+
+
+def _leaves(node: Any) -> Iterator[tuple[str, Any]]:
+    """Yield the plain values in a tree of dataclasses and tuples, each with the name of its field."""
+    pending = [("", node)]
+    while pending:
+        name, value = pending.pop()
+        if is_dataclass(value):
+            pending += ((each.name, getattr(value, each.name)) for each in fields(value))
+        elif isinstance(value, tuple):
+            pending += ((name, each) for each in value)
+        else:
+            yield name, value

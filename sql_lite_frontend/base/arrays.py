@@ -10,6 +10,7 @@ from math import prod
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
 
 DIMENSIONS_MAX = 6
 ELEMENTS_MAX = 1 << 20
@@ -26,7 +27,7 @@ class Array:
     An empty array has no dimensions. In comparisons, NULL elements are equal to each other and follow all others.
     """
 
-    __slots__ = ("items", "shape")
+    __slots__ = ("_members", "items", "shape")
 
     def __init__(self, items: Iterable[Any] = (), shape: Shape | None = None) -> None:
         """Make an array, by default of one dimension that starts at 1. Raises 54000 if it exceeds a limit."""
@@ -34,6 +35,14 @@ class Array:
         if len(self.items) > ELEMENTS_MAX:
             raise too_many_elements()
         self.shape: Shape = () if not self.items else ((1, len(self.items)),) if shape is None else _check_shape(shape)
+        self._members: frozenset[Any] | None = None
+
+    @property
+    def members(self) -> frozenset[Any]:
+        """The distinct elements. The set is kept, because a parameter is searched once for each row."""
+        if self._members is None:
+            self._members = frozenset(self.items)
+        return self._members
 
     def map(self, convert: Callable[[Any], Any]) -> "Array":
         """Return an array of the same shape with each non-NULL element converted."""
@@ -69,7 +78,12 @@ class Array:
         return not self < other
 
     def __repr__(self) -> str:
-        return f"Array({self.items!r}, {self.shape!r})"
+        return f"ARRAY{self.to_lists()!r}"
+
+
+def elementwise(function: Callable[[Any], Any], kind: Type) -> Callable[[Any], Any]:
+    """Return a function of scalars as one of values of `kind`. On an array, it is applied to each element."""
+    return (lambda array: array.map(function)) if kind.element else function
 
 
 def too_many_elements() -> SqlError:
@@ -116,6 +130,17 @@ def stack(rows: Sequence[Array | None]) -> Array:
     if len(shape) > 1 and prod(length for _, length in shape) > ELEMENTS_MAX:
         raise too_many_elements()
     return Array([each for row in rows if row is not None for each in row.items], shape)
+
+
+def accumulate(values: Sequence[Any], are_arrays: bool) -> Array:
+    """Return the result of `array_agg` or `ARRAY(subquery)`. Arrays become the rows of a new first dimension."""
+    if not are_arrays:
+        return Array(values)
+    if None in values:
+        raise SqlError("22004", "cannot accumulate null arrays")
+    if not all(each.items for each in values):
+        raise SqlError("2202E", "cannot accumulate empty arrays")
+    return stack(values)
 
 
 # -- text format ---------------------------------------------------------------------------------------------------

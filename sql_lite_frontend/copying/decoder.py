@@ -10,6 +10,7 @@ from functools import partial
 from io import StringIO
 from typing import Any
 
+from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.declared import make_fit
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.temporal import read_timestamp
@@ -170,9 +171,12 @@ def _value_parser(column: Column) -> Callable[[str], Any]:
     elif column.type in (Type.TEXT, Type.ANY):
         parse = str
     if column.declared:
-        fit = make_fit(column.declared, column.name)
-        return lambda text: fit(parse(text))
-    return (lambda text: fit_numeric(parse(text), column.digits, column.scale)) if column.digits else parse
+        fit = elementwise(make_fit(column.declared, column.name), column.type)
+    elif column.digits:
+        fit = elementwise(partial(fit_numeric, digits=column.digits, scale=column.scale), column.type)
+    else:
+        return parse
+    return lambda text: fit(parse(text))
 
 
 def _parse_blob(text: str) -> bytes:

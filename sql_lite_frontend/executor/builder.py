@@ -20,6 +20,7 @@ from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan
 from argosy.sql.executor.pushed.translation import push_aggregation, push_scan
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
 from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
+from argosy.sql.executor.query.sets import build_lateral, build_project_set
 from argosy.sql.executor.query.sort import build_sort
 from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
 from argosy.sql.executor.spill.workspace import Workspace
@@ -218,6 +219,8 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             return build_values(node)
         case plan.Join():
             return build_join(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
+        case plan.Lateral():
+            return build_lateral(node, build_operator(node.source, instrument), build_operator(node.query, instrument))
         case plan.Apply():
             return build_apply(node, build_operator(node.source, instrument), build_operator(node.query, instrument))
         case plan.SetOperation():
@@ -232,8 +235,13 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             return build_series(node)
         case plan.Materialize():
             return build_materialize(node, build_operator(node.source, instrument), build_scan(fallback_scan(node)))
-    source = build_operator(node.source, instrument)
+    return _build_over_source(node, build_operator(node.source, instrument), instrument)
+
+
+def _build_over_source(node: Any, source: OperatorFactory, instrument: Instrumenter) -> OperatorFactory:
     match node:
+        case plan.ProjectSet():
+            return build_project_set(node, source)
         case plan.Filter() | plan.Project():
             return build_map(source, compile_map(node))
         case plan.GroupBy():

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
@@ -42,7 +43,7 @@ def run_init_plans(
 
 
 def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Any]:
-    """Evaluate a subquery to a scalar, a boolean for EXISTS, a summary for IN or ANY, or a deferred error."""
+    """Evaluate a subquery to a scalar, an array, a boolean for EXISTS, a summary for IN or ANY, or a deferred error."""
     try:
         if kind in ("in", "in rows"):
             rows_with_null, others = yield from _collect_rows(source, execution)
@@ -52,6 +53,9 @@ def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) 
             return InSet(values if others.has_spilled else frozenset(values), bool(rows_with_null))
         if kind == "any":
             return (yield from _find_extremes(source))
+        if kind in ("array", "array of arrays"):
+            rows = yield from _read_rows(source, ELEMENTS_MAX + 1)
+            return accumulate([value for (value,) in rows], kind != "array")
         rows = yield from _read_rows(source, 1 if kind == "exists" else 2)
         if kind == "exists":
             return bool(rows)

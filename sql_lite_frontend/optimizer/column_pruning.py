@@ -59,6 +59,8 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
             )
             query = _prune(node.query, dict.fromkeys(node.query.fields))
             return replace(node, source=_prune(node.source, source_needs), query=query)
+        case plan.ProjectSet() | plan.Lateral():
+            child_needs = needed | nodes.referenced_fields(*node.arguments)
         case plan.SetOperation() | plan.Recursive():
             return map_children(node, lambda each: _prune(each, dict.fromkeys(each.fields)))
         case _:

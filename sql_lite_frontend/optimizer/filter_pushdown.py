@@ -120,8 +120,9 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
                 field: key for field, key in zip(node.fields, node.keys, strict=False) if not nodes.is_volatile(key)
             }
             return _push_through(node, conjuncts, keys)
-        case plan.Apply():
-            rest = tuple(conjunct for conjunct in conjuncts if node.result_field in nodes.referenced_fields(conjunct))
+        case plan.Apply() | plan.ProjectSet() | plan.Lateral():
+            added = set(node.fields).difference(node.source.fields)
+            rest = tuple(each for each in conjuncts if not added.isdisjoint(nodes.referenced_fields(each)))
             pushed = replace(
                 node, source=_push(node.source, tuple(conjunct for conjunct in conjuncts if conjunct not in rest))
             )

@@ -11,6 +11,7 @@ from decimal import Decimal
 from math import prod
 from typing import Any
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.limits import SPANS_MAX
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
@@ -226,7 +227,7 @@ def _best_equality(
 
 
 def _equality_values(conjunct: Expression, field: Field) -> tuple[Expression, ...]:
-    """Return the values of `field = value`, `field IN …`, `field IS NULL`, or an OR of those.
+    """Return the values of `field = value`, `field IN …`, `field = ANY (…)`, `field IS NULL`, or an OR of those.
 
     Returns an empty tuple for any other conjunct.
     """
@@ -245,6 +246,9 @@ def _equality_values(conjunct: Expression, field: Field) -> tuple[Expression, ..
             if test is field and isinstance(subquery_result, Parameter)
             else ()
         )
+    if conjunct.name == "= any":
+        test, array = conjunct.arguments
+        return (_array_values(array, field),) if test is field and not nodes.referenced_fields(array) else ()
     if conjunct.name == "is_null":
         return (plan.NULL,) if conjunct.arguments[0] is field and field.nullable else ()
     return tuple(value for name, value, _ in _comparisons((conjunct,), field) if name == "=")
@@ -259,6 +263,17 @@ def _subquery_values(subquery_result: Parameter, field: Field) -> Expression:
         return list(members) if nearest is None else list(map(nearest, members))
 
     return Operation(plan.SUBQUERY_VALUES, (subquery_result,), field.type, False, values)
+
+
+def _array_values(array: Expression, field: Field) -> Expression:
+    """Return an expression for the non-NULL elements of an array, converted to the type of `field`."""
+    nearest = NEAREST_VALUE_CASTS.get(field.type) if array.type.element is not field.type else None
+
+    def values(elements: Array | None) -> list[Any]:
+        members = () if elements is None else elements.members - {None}
+        return list(members if nearest is None else map(nearest, members))
+
+    return Operation(plan.SUBQUERY_VALUES, (array,), field.type, False, values, strict=False)
 
 
 def _comparisons(conjuncts: Iterable[Expression], field: Field) -> list[tuple[str, Expression, Expression]]:

@@ -131,8 +131,8 @@ def is_constrained(node: Any) -> bool:
 
 
 def _is_filtered(node: Any) -> bool:
-    """Return whether the subtree contains a filter, a limit or a scan with a condition."""
-    if isinstance(node, plan.Filter | plan.Limit) or (
+    """Return whether the subtree contains a filter, a limit, a function's rows or a scan with a condition."""
+    if isinstance(node, plan.Filter | plan.Limit | plan.ProjectSet) or (
         isinstance(node, plan.Scan) and node.original_condition is not None
     ):
         return True

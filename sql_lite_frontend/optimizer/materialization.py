@@ -33,7 +33,7 @@ def _materialize(node: Any, outer_params: OuterParams, table_rows: TableRows) ->
             return _adaptive_scan(node, outer_params, table_rows(node.table))
         case plan.Join() if node.lookup:
             return replace(node, left=_materialize(node.left, outer_params, table_rows))
-        case plan.Apply():
+        case plan.Apply() | plan.Lateral():
             source = _materialize(node.source, outer_params, table_rows)
             # Inside another correlated subquery, even a single row differs for each outer row.
             once = not outer_params and _is_one_row(source)

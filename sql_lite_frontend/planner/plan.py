@@ -12,6 +12,9 @@ from typing import Any
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.planner.sets.nodes import Lateral as Lateral
+from argosy.sql.planner.sets.nodes import ProjectSet as ProjectSet
+from argosy.sql.planner.sets.nodes import SetCall as SetCall
 from argosy.sql.planner.write_plan import CheckConstraints as CheckConstraints
 from argosy.sql.planner.write_plan import Delete as Delete
 from argosy.sql.planner.write_plan import GeneratedValue as GeneratedValue
@@ -24,7 +27,7 @@ from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 
 NULL = Constant(None, Type.NULL)  # As a value of a span, it selects the rows in which the column is NULL.
-# The name of the operation that represents all values of an IN subquery in a span.
+# The name of the operation that represents all values of an IN subquery, or all elements of an array, in a span.
 SUBQUERY_VALUES = "all of"
 
 

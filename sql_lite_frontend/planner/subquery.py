@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from argosy.sql.base.arrays import element_declared
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
@@ -92,12 +93,16 @@ class OuterScope:
         """Resolve a column of an enclosing query to a parameter, or return None if there is no such column."""
         expression = self._scope.try_resolve(column)
         if isinstance(expression, Field):
-            if expression not in self.correlated:
-                self.correlated[expression] = self._context.new_parameter(expression, f"outer {expression}")
-            return self.correlated[expression]
+            return self.parameter(expression)
         if isinstance(expression, Parameter):
             self.inherited.add(expression.position)
         return expression
+
+    def parameter(self, column: Field) -> Parameter:
+        """Return the parameter that holds a column of the directly enclosing query, and allocate it on first use."""
+        if column not in self.correlated:
+            self.correlated[column] = self._context.new_parameter(column, f"outer {column}")
+        return self.correlated[column]
 
     def beyond(self, levels: int) -> "OuterScope | None":
         """Return the outer columns of a WITH query that was defined `levels` subqueries further out."""
@@ -105,7 +110,7 @@ class OuterScope:
             return self
         further = self._scope.outer if isinstance(self._scope, QueryScope) else None
         further = None if further is None else further.beyond(levels - 1)
-        return None if further is None else _FurtherScope(self, further)
+        return None if further is None else FurtherScope(self, further)
 
     def is_outer_ref(self, expression: Expression) -> bool:
         """Return whether `expression` is a reference to an outer column."""
@@ -114,7 +119,7 @@ class OuterScope:
         )
 
 
-class _FurtherScope(OuterScope):
+class FurtherScope(OuterScope):
     """The columns of `further`, as seen from the subquery whose outer scope is `inner`."""
 
     def __init__(self, inner: OuterScope, further: OuterScope) -> None:
@@ -131,7 +136,7 @@ class _FurtherScope(OuterScope):
     def beyond(self, levels: int) -> OuterScope | None:
         """Return the outer columns of a WITH query that was defined still further out."""
         further = self._further.beyond(levels)
-        return None if further is None else _FurtherScope(self._inner, further)
+        return None if further is None else FurtherScope(self._inner, further)
 
 
 class QueryScope(Scope):
@@ -201,6 +206,8 @@ class ClauseBinder:
             return _subquery_result(
                 self._register_subquery("scalar", limited, outer_scope, replace(root.fields[0], nullable=True))
             )
+        if node.kind == "array":
+            return self._bind_array(root, outer_scope)
         operands = node.test if isinstance(node.test, tuple) else (node.test,)
         tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node.location)
         kind = "in rows" if width > 1 else node.kind
@@ -212,6 +219,12 @@ class ClauseBinder:
             arguments = (*tests, Constant(node.operator, Type.TEXT), holder)
             return Operation("any", arguments, Type.BOOLEAN, nullable, compare_any, strict=False)
         return Operation("row_among", (holder, *tests), Type.BOOLEAN, nullable, row_in_subquery, strict=False)
+
+    def _bind_array(self, root: Any, outer_scope: OuterScope) -> Expression:
+        (column,) = root.fields
+        value = Field("", column.type.array, False, declared=element_declared(column.declared))
+        kind = "array of arrays" if column.type.element else "array"
+        return _subquery_result(self._register_subquery(kind, root, outer_scope, value))
 
     def _register_subquery(self, kind: str, root: Any, outer_scope: OuterScope, value: Field) -> Field | Parameter:
         """Register a subquery and return the holder of its result: a field if it is correlated, or else a parameter."""

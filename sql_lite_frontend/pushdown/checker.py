@@ -66,7 +66,7 @@ def check_program(program: Program) -> CheckedProgram:
     _require(len(program.slots) <= len(program.nodes), "the program has unused arguments")
     for slot in program.slots:
         is_valid = slot.length == SINGLE or (0 < slot.length <= LIST_VALUES_MAX and not slot.nullable)
-        _require(is_valid and slot.type is not Type.ANY, "an argument has an invalid type or length")
+        _require(is_valid and slot.type in _ORDERED_TYPES, "an argument has an invalid type or length")
     builder = _ExpressionBuilder(program)
     outputs = builder.build()
     condition = None
@@ -143,6 +143,7 @@ class _ExpressionBuilder:
     def _column(self, node: Node) -> Expression:
         types, position = self._program.column_types, node.operand
         _require(0 <= position < len(types) and types[position] is node.type, "a column is not in the row layout")
+        _require(not node.type.element, "a column is an array")
         # Any client can store any bytes as a row, so a decimal is read as text and then checked.
         kind = Type.TEXT if node.type in DECIMAL_TYPES else node.type
         field = self._fields.setdefault(position, Field("", kind, node.name == NULLABLE_COLUMN, position=position))

@@ -146,6 +146,10 @@ def _format_query_node(node: Any) -> str:
             return f"recursive {node.name}: union{' all' if node.all else ''}"
         case plan.WorkTable():
             return f"latest rows of {node.name}"
+        case plan.ProjectSet():
+            return f"rows of {_comma_list(node.calls)}{'' if node.ordinality is None else ', numbered'}"
+        case plan.Lateral():
+            return f"{'left ' if node.outer else ''}lateral join, for each {_comma_list(node.arguments)}"
         case plan.Series():
             return f"series from {node.start} to {node.stop} by {node.step}"
     return type(node).__name__.lower()

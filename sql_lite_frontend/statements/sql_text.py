@@ -5,9 +5,11 @@ and CHECK conditions have no escape syntax and are written as they are stored.
 """
 
 import re
+from dataclasses import replace
 from decimal import Decimal
 from typing import Any
 
+from argosy.sql.base.arrays import Array, element_declared
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, SQL_TYPES, to_text
 from argosy.sql.storage.catalog import Column
@@ -26,6 +28,8 @@ def format_literal(value: Any) -> str:
         return "NULL"
     if isinstance(value, tuple):  # A value of type ANY.
         return format_literal(value[1])
+    if isinstance(value, Array):
+        return _text_literal(to_text(value))
     match sql_type := Type.TIMESTAMPTZ if getattr(value, "tzinfo", None) else SQL_TYPES[type(value)]:
         case Type.TEXT:
             return _text_literal(value)
@@ -65,4 +69,6 @@ def _numeric_literal(value: Decimal) -> str:
 
 def format_type(column: Column) -> str:
     """Return the column's type with its parameters."""
+    if column.type.element:
+        return format_type(replace(column, type=column.type.element, declared=element_declared(column.declared))) + "[]"
     return f"NUMERIC({column.digits}, {column.scale})" if column.digits else column.declared or str(column.type)

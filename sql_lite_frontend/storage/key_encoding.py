@@ -30,6 +30,7 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval, total_micros
 from argosy.sql.base.temporal import time_to_micros
 from argosy.sql.base.values import date_to_days, timestamp_to_micros
@@ -42,6 +43,7 @@ REAL = b"\x38"
 NUMERIC_NEGATIVE, NUMERIC_ZERO, NUMERIC_POSITIVE = b"\x40", b"\x41", b"\x42"
 EXPONENT_ZERO = 0x8000
 TEXT, BLOB = b"\x48", b"\x49"
+ARRAY, ARRAY_END, NULL_ELEMENT = b"\x50", b"\x01", b"\x51"  # The last two sort before and after every element.
 ESCAPED_ZERO, ESCAPED_ONE, END = b"\x01\x02", b"\x01\x03", b"\x01\x01"
 MAX_BYTE = b"\xff"  # greater than the first byte of every encoded value
 
@@ -97,6 +99,13 @@ def _encode_any(value: tuple[int, Any]) -> bytes:
     return encode_numeric(Decimal(int(member) if abs(member) < 2**64 and member == int(member) else repr(member)))
 
 
+def _encode_array(array: Array) -> bytes:
+    """Encode an array as its elements, its number of dimensions, their lengths and their lower bounds."""
+    elements = (NULL_ELEMENT if each is None else encode_value(each) for each in array.items)
+    shape = (len(array.shape), *(length for _, length in array.shape), *(lower for lower, _ in array.shape))
+    return b"".join((ARRAY, *elements, ARRAY_END, *map(encode_integer, shape)))
+
+
 ENCODERS: dict[type, Callable[[Any], bytes]] = {
     type(None): lambda _: NULL,
     bool: lambda value: TRUE if value else FALSE,
@@ -111,6 +120,7 @@ ENCODERS: dict[type, Callable[[Any], bytes]] = {
     Interval: lambda value: encode_integer(total_micros(value)),
     UUID: lambda value: BLOB + encode_bytes(value.bytes),
     tuple: _encode_any,
+    Array: _encode_array,
 }
 
 

@@ -20,9 +20,10 @@ from struct import Struct
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.temporal import micros_to_time, time_to_micros
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import ARRAY_TYPES, Type
 from argosy.sql.base.values import (
     EPOCH_UTC,
     MICROSECOND,
@@ -31,6 +32,7 @@ from argosy.sql.base.values import (
     micros_to_timestamp,
     timestamp_to_micros,
 )
+from argosy.sql.storage.array_encoding import array_decoder, array_encoder
 
 FIRST_VERSION_BYTE = 1
 LAYOUT_VERSIONS_MAX = 32  # A table that would need more is rewritten.
@@ -46,6 +48,7 @@ FIXED_WIDTH_CODES = {
 CODE_SIZES = {"q": 8, "d": 8, "i": 4, "?": 1, "I": 4}
 END_OFFSET_CODE = "I"
 INTERVAL_PARTS = Struct("<iiq")  # months, days and microseconds
+_ELEMENTS = [kind.element for kind in ARRAY_TYPES if kind.element]
 
 
 def _decode_decimal(stored: bytes) -> Decimal:
@@ -91,6 +94,12 @@ VALUE_ENCODERS: dict[Type, Callable[[Any], Any]] = {
     Type.JSONB: str.encode,
     Type.ANY: _encode_any,
 }
+VALUE_DECODERS |= {
+    kind.array: array_decoder(FIXED_WIDTH_CODES.get(kind), VALUE_DECODERS.get(kind)) for kind in _ELEMENTS
+}
+VALUE_ENCODERS |= {
+    kind.array: array_encoder(FIXED_WIDTH_CODES.get(kind), VALUE_ENCODERS.get(kind)) for kind in _ELEMENTS
+}
 
 # The filler that is stored for a NULL. Readers ignore it because the column's NULL bit is set.
 NULL_PLACEHOLDERS: dict[Type, Any] = {
@@ -109,6 +118,7 @@ NULL_PLACEHOLDERS: dict[Type, Any] = {
     Type.JSON: "",
     Type.JSONB: "",
     Type.ANY: (1, ""),
+    **dict.fromkeys(ARRAY_TYPES, Array()),
 }
 
 

@@ -107,7 +107,7 @@ def _is_argument(expression: Expression) -> bool:
 
 def _is_pushable(expression: Expression) -> bool:
     if not isinstance(expression, Operation) or _is_argument(expression):
-        return expression.type is not Type.ANY
+        return expression.type is not Type.ANY and not expression.type.element
     name, operands = expression.name, expression.arguments
     if name == "in":
         is_uniform = len({each.type for each in operands[1:]}) == 1 and len(operands) - 1 <= LIST_VALUES_MAX

@@ -4,4 +4,5 @@ sort.py         ORDER BY
 distinct.py     DISTINCT, DISTINCT ON, INTERSECT and EXCEPT
 block_join.py   FULL JOIN, and joins whose right side does not fit in memory
 recursion.py    WITH RECURSIVE and generate_series
+sets.py         set-returning functions and LATERAL
 """

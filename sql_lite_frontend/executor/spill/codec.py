@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval
 from argosy.sql.expression.compiler import Rows
 
@@ -25,7 +26,7 @@ CONVERTERS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     UUID: (str, UUID),
 }
 DECODERS = {kind.__name__: decode for kind, (_, decode) in CONVERTERS.items()}
-NATIVE, MIXED, RETAINED = "native", "mixed", "retained"
+NATIVE, MIXED, ARRAY, RETAINED = "native", "mixed", "array", "retained"
 
 
 class BlockCodec:
@@ -52,6 +53,8 @@ class BlockCodec:
         kind, *others = types - {type(None)}
         if others:
             return MIXED, [self._encode_column((each,)) for each in column]
+        if kind is Array:
+            return ARRAY, [each and (self._encode_column(each.items), each.shape) for each in column]
         if kind in CONVERTERS:
             encode = CONVERTERS[kind][0]
             return kind.__name__, [None if each is None else encode(each) for each in column]
@@ -63,5 +66,7 @@ class BlockCodec:
             return values
         if tag == MIXED:
             return [self._decode_column(*each)[0] for each in values]
+        if tag == ARRAY:
+            return [each and Array(self._decode_column(*each[0]), tuple(map(tuple, each[1]))) for each in values]
         decode = self._retained.__getitem__ if tag == RETAINED else DECODERS[tag]
         return [None if each is None else decode(each) for each in values]

@@ -5,12 +5,22 @@ from io import BytesIO
 from typing import IO, Any
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.limits import BATCH_WORK, ROW_OVERHEAD_BYTES, SPILL_BYTES_MAX, WORK_PER_STEP
+
+POINTER_BYTES = 8
 
 
 def estimate_row_bytes(row: tuple[Any, ...]) -> int:
     """Estimate the memory that a row takes, in bytes."""
-    return ROW_OVERHEAD_BYTES + sum(len(each) if isinstance(each, str | bytes) else 32 for each in row)
+    return ROW_OVERHEAD_BYTES + sum(
+        len(each) if isinstance(each, str | bytes) else 32 if type(each) is not Array else _array_bytes(each)
+        for each in row
+    )
+
+
+def _array_bytes(array: Array) -> int:
+    return estimate_row_bytes(array.items) + POINTER_BYTES * len(array.items)
 
 
 class Workspace:

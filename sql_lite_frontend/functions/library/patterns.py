@@ -43,7 +43,7 @@ def _invalid(pattern: str, reason: object) -> SqlError:
 
 
 @lru_cache(PATTERN_CACHE_SIZE)
-def _compile(pattern: str, letters: str = "") -> re.Pattern[str]:
+def compile_regex(pattern: str, letters: str = "") -> re.Pattern[str]:
     """Compile a POSIX regular expression. Without the flag n, a line break is an ordinary character."""
     if unknown := set(letters) - set(_FLAGS):
         raise SqlError("22023", f"unknown flag {min(unknown)!r}", hint="use one of: " + ", ".join(_FLAGS))
@@ -90,16 +90,16 @@ def _glob(text: str, pattern: str) -> bool:
 def _similar(text: str, pattern: str) -> bool:
     special = {"%": ".*", "_": ".", ".": r"\.", "^": r"\^", "$": r"\$"}
     regex = _SIMILAR_TOKEN.sub(lambda token: special.get(token[0], token[0]), pattern)
-    return _compile(regex).fullmatch(text) is not None
+    return compile_regex(regex).fullmatch(text) is not None
 
 
 def _matches(text: str, pattern: str, flags: str = "") -> bool:
-    return _compile(pattern, flags).search(text) is not None
+    return compile_regex(pattern, flags).search(text) is not None
 
 
 def _substring(text: str, pattern: str) -> str | None:
     """Return the first group of the first match, or the whole match if the pattern has no group."""
-    match = _compile(pattern).search(text)
+    match = compile_regex(pattern).search(text)
     return None if match is None else match[min(1, match.re.groups)]
 
 
@@ -120,7 +120,7 @@ def _replace(text: str, pattern: str, replacement: str, flags: str = "") -> str:
         check_length(length)
         return re.sub(r"\\([1-9&\\])", reference, replacement)
 
-    return _compile(pattern, flags).sub(expand, text, count=0 if "g" in flags else 1)
+    return compile_regex(pattern, flags).sub(expand, text, count=0 if "g" in flags else 1)
 
 
 SUBSTRING = Signature((TEXT, TEXT), TEXT, _substring, nullable=True)
@@ -132,8 +132,13 @@ FUNCTIONS: Overloads = {
     "regexp_replace": [Signature((TEXT, TEXT, TEXT, *flags), TEXT, _replace) for flags in ((), (TEXT,))],
     "regexp_substr": [
         Signature(
-            (TEXT, TEXT), TEXT, lambda text, regex: (match := _compile(regex).search(text)) and match[0], nullable=True
+            (TEXT, TEXT),
+            TEXT,
+            lambda text, regex: (match := compile_regex(regex).search(text)) and match[0],
+            nullable=True,
         )
     ],
-    "regexp_count": [Signature((TEXT, TEXT), INT, lambda text, regex: sum(1 for _ in _compile(regex).finditer(text)))],
+    "regexp_count": [
+        Signature((TEXT, TEXT), INT, lambda text, regex: sum(1 for _ in compile_regex(regex).finditer(text)))
+    ],
 }

@@ -10,9 +10,10 @@ from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 
 EQUALITY, RANGE, OTHER = 0.1, 0.35, 0.5  # the share of rows that passes each kind of condition
-SELECTIVITIES = {"=": EQUALITY, "is_null": EQUALITY, "like": 0.15, "among": RANGE, "<>": 1 - EQUALITY}
+SELECTIVITIES = {"=": EQUALITY, "is_null": EQUALITY, "like": 0.15, "among": RANGE, "= any": RANGE, "<>": 1 - EQUALITY}
 SELECTIVITIES |= dict.fromkeys(("<", "<=", ">", ">="), RANGE)
 GROUPS_PER_ROW = 0.2
+ROWS_PER_CALL = 100.0  # of a set-returning function
 UNKNOWN_ROWS = 1_000.0
 ROWS_MAX = 1e30  # This keeps the product of many tables finite.
 
@@ -72,6 +73,10 @@ def _output_rows(node: Any, counts: list[float]) -> float:
             return sum(counts)
         case plan.Series(start=Constant(int(start)), stop=Constant(int(stop)), step=Constant(int(step))) if step:
             return (stop - start) / step
+        case plan.Lateral():
+            return prod(counts)
+        case plan.ProjectSet():
+            return counts[0] * ROWS_PER_CALL
         case plan.Series() | plan.Recursive():
             return UNKNOWN_ROWS
     return counts[0] if counts else 1.0

@@ -16,6 +16,7 @@ from argosy.sql.planner.binder import (
 from argosy.sql.planner.query.generators import plan_table_function
 from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 from argosy.sql.planner.query.outputs import apply_column_aliases
+from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope, Tables
 
 
@@ -41,20 +42,27 @@ class FromPlanner:
         """Plan the items and add their columns to the scope. Without any item, the plan has one empty row."""
         if first is None:
             return plan.Values((), ((),))
-        relation = self._joined(self._from_item(first), joins)
+        relation = self._joined(self._from_item(first, self._outer_scope), joins, self._outer_scope)
         _add_to_scope(self._scope, relation)
         return relation.root
 
-    def _joined(self, left: Relation, joins: Sequence[ast.Join]) -> Relation:
+    def _joined(self, left: Relation, joins: Sequence[ast.Join], before: OuterScope | None) -> Relation:
+        """Plan a sequence of joins. `before` holds the columns that a lateral item sees besides those of `left`."""
         for join in joins:
-            right = self._from_item(join.table, nullable=join.kind in ("left", "full"))
+            lateral = self._lateral_scope(left, before) if is_lateral(join.table) else None
+            right = self._from_item(join.table, lateral or before, nullable=join.kind in ("left", "full"))
             for name in set(left.tables).intersection(right.tables):
                 message = f"table name {name} appears more than once in FROM"
                 raise SqlError("42701", message, join.table.location, "give one of them an alias, as in t AS u")
-            left = self._join(make_nullable(left) if join.kind in ("right", "full") else left, right, join)
+            left = self._join(make_nullable(left) if join.kind in ("right", "full") else left, right, join, lateral)
         return left
 
-    def _join(self, left: Relation, right: Relation, join: ast.Join) -> Relation:
+    def _lateral_scope(self, left: Relation, before: OuterScope | None) -> LateralScope:
+        scope = QueryScope(before)
+        _add_to_scope(scope, left)
+        return LateralScope(self._context, scope, self._outer_scope)
+
+    def _join(self, left: Relation, right: Relation, join: ast.Join, lateral: LateralScope | None) -> Relation:
         joined = Relation(None, left.tables + right.tables, left.fields + right.fields, left.hidden | right.hidden)
         scope, location = QueryScope(self._outer_scope), join.table.location
         _add_to_scope(scope, joined)
@@ -64,13 +72,16 @@ class FromPlanner:
             condition = conjoin(*(bind_comparison("=", *pair, location) for pair in pairs))
         else:
             condition = binder.bind_condition(join.condition)
-        root = _join_node(left.root, right.root, join, condition, binder)
+        if lateral is not None and lateral.correlated:
+            root: Any = lateral.join(left.root, right.root, join, condition, binder.pending_applies)
+        else:
+            root = _join_node(left.root, right.root, join, condition, binder)
         return merge_columns(replace(joined, root=root), pairs, join.kind, location)
 
-    def _from_item(self, item: ast.FromItem, nullable: bool = False) -> Relation:
-        """Plan an item of FROM, applying its aliases."""
+    def _from_item(self, item: ast.FromItem, before: OuterScope | None, nullable: bool = False) -> Relation:
+        """Plan an item of FROM, applying its aliases. `before` holds the columns that it sees if it is lateral."""
         if isinstance(item, ast.JoinedTable):
-            inner = self._joined(self._from_item(item.source), item.joins)
+            inner = self._joined(self._from_item(item.source, before), item.joins, before)
             if not item.alias:
                 return make_nullable(inner) if nullable else inner
             for name in inner.tables:
@@ -87,11 +98,10 @@ class FromPlanner:
             table = next(each for each in reversed(self._context.work_tables) if each.name == item.name)
             fields = tuple(replace(each, table=item.alias) for each in table.fields)
             return Relation(replace(table, fields=fields), (item.alias,), fields)
-        query = self._query(item)
+        query = self._query(item, before if is_lateral(item) else self._outer_scope)
         return _aliased(query.root, query.root.fields, query.columns, item, nullable)
 
-    def _query(self, item: ast.DerivedTable | ast.TableFunction) -> QueryPlan:
-        outer_scope = self._outer_scope
+    def _query(self, item: ast.DerivedTable | ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
         if isinstance(item, ast.TableFunction):
             return plan_table_function(self._context, item, outer_scope)
         if item.is_cte and outer_scope is not None:

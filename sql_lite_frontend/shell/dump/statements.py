@@ -9,7 +9,7 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import STATEMENT_BYTES_MAX
-from argosy.sql.base.values import SQL_TYPES
+from argosy.sql.base.values import SQL_TYPES, to_text
 from argosy.sql.parser.parser import parse, strip_comments
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.splitter import DUMP_START, Statement, is_complete, read_lines, split_statements
@@ -116,10 +116,10 @@ def _insert_long_row(table: Table, row: Sequence[Any], staging: str) -> Iterator
         if len(literal.encode()) <= INLINE_BYTES_MAX:
             outputs.append(f"CAST({literal} AS {column.type})")
             continue
-        name = f"c{position}"
+        name, whole = f"c{position}", to_text(value) if column.type.element else value
         outputs.append(name)
-        definitions.append(f"{name} {SQL_TYPES[type(value)]} DEFAULT {format_literal(value[:0])}")
-        pieces += [(name, each) for each in _literal_pieces(value)]
+        definitions.append(f"{name} {SQL_TYPES[type(whole)]} DEFAULT {format_literal(whole[:0])}")
+        pieces += [(name, each) for each in _literal_pieces(whole)]
     yield f"CREATE TABLE {staging} (k BOOLEAN PRIMARY KEY, {', '.join(definitions)})"
     yield f"INSERT INTO {staging} (k) VALUES (TRUE)"
     for assignments in _pack_assignments(pieces):

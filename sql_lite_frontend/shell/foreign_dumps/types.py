@@ -99,7 +99,7 @@ class ScriptTypes:
                 clauses = "" if is_cast else text[column.start : column.end + 1].join(definition.clauses)
                 parts += (text[end : reader.tokens[index].start], definition.base)
                 end = reader.tokens[reader.index - 1].end + 1
-                # An array stays one, and is refused. The column's own DEFAULT comes later, so it wins.
+                # An array takes none of the clauses. The column's own DEFAULT comes later, so it wins.
                 if reader.at_end or reader.peek() in (*COLUMN_CONSTRAINT_WORDS, ",", ")"):
                     parts.append(clauses)
         return "".join(parts) + text[end:]

@@ -153,7 +153,7 @@ def _names(value: str) -> list[str]:
 
 
 def _types(value: str) -> dict[str, Type]:
-    known = {str(each): each for each in CASTS}
+    known = {str(each): each for each in CASTS if not each.element}
     types = {}
     for item in _items(value):
         name, _, type_name = item.strip().rpartition(" ")

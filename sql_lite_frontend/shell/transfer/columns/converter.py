@@ -17,6 +17,7 @@ from math import isfinite
 from typing import Any
 
 from argosy.sql.base import json_text
+from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.declared import make_fit
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
@@ -67,7 +68,7 @@ class ColumnConverter:
         if column.type in (Type.TEXT, Type.BLOB, Type.ANY):
             self._special_values |= {EMPTY_TEXT: "", QUOTED_NULL: null}
         self._rounding_reported = False
-        self._fit = make_fit(column.declared, column.name) if column.declared else None
+        self._fit = elementwise(make_fit(column.declared, column.name), column.type) if column.declared else None
 
     def convert(self, raw: Sequence[Any], errors: dict[int, str]) -> Sequence[Any]:
         """Return the SQL values. The reason for each bad value is stored in `errors` under its position."""
@@ -90,7 +91,9 @@ class ColumnConverter:
     def report_rounding(self, batch: RowBatch, values: Sequence[Any], warn: Report) -> None:
         """Warn, once, of a number that has more digits than its REAL or NUMERIC(p, s) column keeps."""
         column, raw = self.column, batch.columns[self.position]
-        if self._rounding_reported or not (column.digits or (column.type is Type.REAL and self._may_round(raw))):
+        if self._rounding_reported or column.type.element:
+            return
+        if not (column.digits or (column.type is Type.REAL and self._may_round(raw))):
             return
         for line, each, value in zip(batch.lines, raw, values, strict=True):
             if value is not None and each is not MISSING and self._is_rounded(str(each), value):
@@ -193,7 +196,7 @@ class ColumnConverter:
                 return json_text.quote(text)  # A string holds JSON text, as in an export, or else is a JSON string.
             if not text.strip():
                 return None
-            if sql_type in SQL_FORMAT_TYPES:
+            if sql_type in SQL_FORMAT_TYPES or sql_type.element:
                 return CASTS[sql_type](text)
             if sql_type is Type.BOOLEAN:
                 return BOOLEAN_WORDS[text.strip().lower()]

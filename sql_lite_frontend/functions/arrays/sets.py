@@ -1,0 +1,85 @@
+"""The functions that return rows. Each returns an iterable of tuples, which is read one batch at a time."""
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count
+from typing import Any
+
+from argosy.sql.base import json_text
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.errors import SqlError
+
+Row = tuple[Any, ...]
+_SEPARATORS = re.compile(r"[\s,:]*")
+
+
+def unnest(array: Array | None) -> Iterable[Row]:
+    """Return a row for each element."""
+    return () if array is None else zip(array.items)
+
+
+def expand(array: Array) -> Iterable[Row]:
+    """Return each element with its number, counted from 1."""
+    return zip(array.items, count(1))
+
+
+def subscripts(array: Array, dimension: int, reverse: bool = False) -> Iterable[Row]:
+    """Return a row for each subscript of a dimension."""
+    first, length = array.shape[dimension - 1] if 1 <= dimension <= len(array.shape) else (0, 0)
+    return zip(range(first, first + length)[:: -1 if reverse else 1])
+
+
+def _zero_step() -> SqlError:
+    return SqlError("22023", "step size cannot equal zero")
+
+
+def integers(start: int, stop: int, step: int) -> Iterable[Row]:
+    """Return the integers from `start` to `stop`."""
+    if not step:
+        raise _zero_step()
+    return zip(range(start, stop + (1 if step > 0 else -1), step))
+
+
+def series(add: Callable[..., Any], start: Any, stop: Any, step: Any, *rest: Any) -> Iterator[Row]:
+    """Yield the values from `start` to `stop`. `add(value, step, *rest)` returns the next one."""
+    value, ascending = start, add(start, step, *rest) > start
+    while True:
+        following = add(value, step, *rest)
+        if following == value or (following > value) is not ascending:
+            raise _zero_step()
+        if value > stop if ascending else value < stop:
+            return
+        yield (value,)
+        value = following
+
+
+def _json_parts(name: str, bracket: str, text: str) -> Iterator[tuple[Any, str]]:
+    """Yield the value and the source text of each element of a JSON array, or of each key and value of an object."""
+    text = text.strip()
+    if text[0] != bracket:
+        kind = {"[": "an array", "{": "an object"}.get(text[0], "a scalar")
+        raise SqlError("22023", f"cannot call {name} on {kind}")
+    end = 1
+    while (separators := _SEPARATORS.match(text, end)) and (start := separators.end()) < len(text) - 1:
+        value, end = json_text.DECODER.raw_decode(text, start)
+        yield value, text[start:end]
+
+
+def _json_result(value: Any, source: str, as_text: bool) -> str | None:
+    return value if as_text and (value is None or isinstance(value, str)) else source
+
+
+def json_elements(name: str, as_text: bool, text: str) -> Iterator[Row]:
+    """Yield the elements of a JSON array. With `as_text`, a string is unquoted and null is NULL."""
+    return ((_json_result(*each, as_text),) for each in _json_parts(name, "[", text))
+
+
+def json_members(name: str, as_text: bool, text: str) -> Iterator[Row]:
+    """Yield the keys and values of a JSON object."""
+    parts = _json_parts(name, "{", text)
+    return ((key, _json_result(*next(parts), as_text)) for key, _ in parts)
+
+
+def json_keys(name: str, text: str) -> Iterator[Row]:
+    """Yield the keys of a JSON object."""
+    return (each[:1] for each in json_members(name, False, text))

@@ -1,0 +1,60 @@
+"""The functions that split text into arrays or rows, and that join arrays into text."""
+
+import re
+from collections.abc import Iterator
+
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.errors import SqlError
+from argosy.sql.functions.library.patterns import compile_regex
+from argosy.sql.functions.signature import check_length
+
+
+def join(array: Array | None, separator: str | None, null: str | None = None) -> str | None:
+    """Evaluate `array_to_string` on an array of texts. NULL elements are left out unless `null` is given."""
+    if array is None or separator is None:
+        return None
+    parts = [part for each in array.items if (part := null if each is None else each) is not None]
+    check_length(sum(map(len, parts)) + len(separator) * (len(parts) - 1))
+    return separator.join(parts)
+
+
+def split(text: str | None, separator: str | None, null: str | None = None) -> Array | None:
+    """Evaluate `string_to_array`. A NULL separator splits into characters, and an empty one does not split."""
+    if text is None:
+        return None
+    parts = list(text) if separator is None or not text else text.split(separator) if separator else [text]
+    return Array([None if each == null else each for each in parts])
+
+
+def _single_regex(name: str, pattern: str, flags: str) -> re.Pattern[str]:
+    if "g" in flags:
+        raise SqlError("22023", f'{name}() does not support the "global" option')
+    return compile_regex(pattern, flags)
+
+
+def _groups(match: re.Match[str]) -> Array:
+    return Array(match.groups() or (match[0],))
+
+
+def first_match(text: str, pattern: str, flags: str = "") -> Array | None:
+    """Evaluate `regexp_match`: the groups of the first match, or the whole match if the pattern has no group."""
+    match = _single_regex("regexp_match", pattern, flags).search(text)
+    return None if match is None else _groups(match)
+
+
+def matches(text: str, pattern: str, flags: str = "") -> Iterator[Array]:
+    """Yield the groups of the first match or, with the flag g, of each match."""
+    for match in compile_regex(pattern, flags).finditer(text):
+        yield _groups(match)
+        if "g" not in flags:
+            return
+
+
+def split_at_matches(text: str, pattern: str, flags: str = "") -> Array:
+    """Evaluate `regexp_split_to_array`. An empty match at either end, or directly after another match, is ignored."""
+    parts, start = [], 0
+    for match in _single_regex("regexp_split_to_array", pattern, flags).finditer(text):
+        if match.end() > start and match.start() < len(text):
+            parts.append(text[start : match.start()])
+            start = match.end()
+    return Array([*parts, text[start:]])

@@ -1,0 +1,8 @@
+"""Set-returning functions and LATERAL, which produce any number of rows for each input row.
+
+nodes.py         their plan nodes
+lateral.py       joins whose right side uses columns of the left side
+functions.py     the table of set-returning functions, and their type rules
+from_items.py    functions in FROM
+select_list.py   set-returning functions in the select list
+"""

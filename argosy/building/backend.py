@@ -54,6 +54,7 @@ INTERPRETED = {
     "ranges/placement/protocol/requests.py": "base classes of messages",
     "ranges/state/split_finder.py": "base classes of messages",
     "txn/protocol/errors.py": "exceptions with multiple base classes",
+    "txn/etcd/errors.py": "subclasses of interpreted exceptions",
 }
 
 

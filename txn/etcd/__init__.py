@@ -1,0 +1,16 @@
+"""The semantics of etcd's v3 API, as coroutines on the transaction layer. The gateway adds the wire formats.
+
+`docs/internals/etcd-revisions.md` states the rules G1 to G7 that comments cite.
+
+- `store`: `EtcdStore`, the entry point for keys, compaction, watches and leases.
+- `model`: the requests and responses, with etcd's field names.
+- `errors`: etcd's status codes and error texts.
+- `validation`: the limits, and the checks of a request that need no data.
+- `rows`: the stored form of keys, and the conversion between revisions and timestamps.
+- `view`: reads at one timestamp, overlaid with a request's own writes.
+- `execution`: the evaluation of a Txn, and of the other requests as Txns of one operation.
+- `commands`: the range command that compares and writes one key in one log entry.
+- `watch`: streams of events.
+- `leases`: the lease calls, and the mapping of lease ids.
+- `concurrency`: the Lock and Election services.
+"""

@@ -144,6 +144,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "uuid": (  # only the type; none of these modules calls its generators
         "argosy/api/mapping/keys.py",
         "sql_lite_frontend/base/values.py",
+        "sql_lite_frontend/base/postgres/*",
         "sql_lite_frontend/functions/environment.py",
         "sql_lite_frontend/storage/*_encoding.py",
         "sql_lite_frontend/executor/spill/codec.py",

@@ -197,6 +197,10 @@ class TlsPipe:
         """Take the bytes that are ready to be transmitted."""
         return self._outgoing.read() if self._outgoing.pending else b""
 
+    def application_protocol(self) -> str | None:
+        """Return the protocol that the handshake has selected with ALPN, if any."""
+        return self._ssl_object.selected_alpn_protocol()
+
     def peer_certificate(self) -> bytes | None:
         """Return the peer's certificate in DER format."""
         return self._ssl_object.getpeercert(binary_form=True)

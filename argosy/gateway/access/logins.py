@@ -80,6 +80,12 @@ class Logins:
             raise Unavailable(f"cannot check a login, because the placement driver does not respond; {QUORUM_HINT}")
         return self._follower.rules
 
+    @property
+    def latest_rules(self) -> AccessRules:
+        """The newest rules that have arrived, however old they are. `rules` must have been called."""
+        assert self._follower is not None, "nothing follows the rules yet"
+        return self._follower.rules
+
     def verifier(self, rules: AccessRules, name: str) -> Verifier:
         """Return a user's verifier. Without one, return a stand-in that is the same each time and accepts nothing."""
         user = rules.find(name)

@@ -14,12 +14,14 @@ from typing import Any, TypeVar
 
 from argosy.api.sync import Database
 from argosy.dbapi import errors, reservations
+from argosy.dbapi.arrays import with_lists
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
 from argosy.dbapi.lock import CallLock, NestedCall
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.result import Result
@@ -228,7 +230,7 @@ class Connection:
         """Return the next batch of rows of a result, or an empty list at its end."""
         while not result.exhausted:
             if rows := self._run(result.next()):
-                return rows
+                return with_lists(rows) if type(result.column_types) is TypesWithArrays else rows
         return []
 
     def _begin(self, operation: str) -> None:
@@ -408,7 +410,7 @@ class Cursor:
             result = connection.run_statement(session.execute, operation, parameters)
         self._transaction, self._forks = session.transaction, connection._forks
         if rows := result.next_nowait():  # `fetchone` can then return the first rows without taking the lock again.
-            self._rows = iter(rows)
+            self._rows = iter(with_lists(rows) if type(result.column_types) is TypesWithArrays else rows)
         self._result, self.rowcount = result, result.count
         if result.last_row_id is not None:
             self.lastrowid = result.last_row_id

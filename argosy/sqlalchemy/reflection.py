@@ -183,6 +183,8 @@ def _column(column: Document) -> Document:
 
 
 def _column_type(column: Document) -> Any:
+    if column["type"].endswith("[]"):
+        return postgresql.ARRAY(_column_type(column | {"type": column["type"].removesuffix("[]")}))
     name, _, rest = column["type"].partition("(")
     sizes = [int(each) for each in re.findall(r"\d+", rest)]
     if name.startswith("INTERVAL "):

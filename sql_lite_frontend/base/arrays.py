@@ -174,6 +174,17 @@ def format_array(array: Array, write: Callable[[Any], str]) -> str:
     return text if all(lower == 1 for lower, _ in array.shape) else f"{format_bounds(array)}={text}"
 
 
+def format_json(array: Array, write: Callable[[Any], str]) -> str:
+    """Return an array as `[1,null]`. `write` returns the JSON text of a non-NULL element."""
+
+    def in_brackets(parts: list[str]) -> str:
+        return "[" + ",".join(parts) + "]"
+
+    return in_brackets(
+        _nest(["null" if each is None else write(each) for each in array.items], array.shape, in_brackets)
+    )
+
+
 def format_vector(array: Array) -> str:
     """Return an int2vector or an oidvector as `1 2 3`."""
     return " ".join(map(str, array.items))

@@ -89,9 +89,13 @@ class ColumnType(NamedTuple):
 
 def resolve_type(name: str, sizes: Sequence[int], location: int) -> ColumnType:
     """Resolve an upper-case type name and the numbers in its parentheses. Raises 0A000 or 42601."""
+    if name.endswith("[]"):
+        element = resolve_type(name.replace("[]", ""), sizes, location)
+        if element.type is not Type.ANY:
+            return element._replace(type=element.type.array)
     if name not in TYPE_NAMES:
         supported = "supported types are " + ", ".join(dict.fromkeys(str(kind) for kind, _ in _SPELLINGS))
-        hint = UNSUPPORTED_HINTS.get("ARRAY in a type" if name.endswith("]") else f"{name} in a type", supported)
+        hint = UNSUPPORTED_HINTS.get(f"{name} in a type", supported)
         raise SqlError("0A000", f"type {name[:40]} is not supported", location, hint)
     kind, canonical = TYPE_NAMES[name]
     if kind is Type.NUMERIC and sizes:

@@ -78,6 +78,12 @@ class TypeInfo(NamedTuple):
     declared: str = ""  # the declared type, such as CHAR(2), if it says more than `type`
 
 
+class TypesWithArrays(tuple[TypeInfo, ...]):
+    """The column types of a result that has an array. A client can test for this class without looking at each type."""
+
+    __slots__ = ()
+
+
 # Ordered from narrowest to widest. Arithmetic on two types gives the wider one.
 NUMBER_TYPES = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)
 TEMPORAL_TYPES = (Type.DATE, Type.TIMESTAMP, Type.TIMESTAMPTZ)

@@ -6,7 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.types import TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.join import build_join
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
@@ -163,7 +163,8 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
 
 
 def _type_infos(expressions: Sequence[Any]) -> tuple[TypeInfo, ...]:
-    return tuple(TypeInfo(each.type, each.nullable, each.declared) for each in expressions)
+    types = tuple(TypeInfo(each.type, each.nullable, each.declared) for each in expressions)
+    return TypesWithArrays(types) if any(each.type.element for each in types) else types
 
 
 def _point_span(node: Any) -> SpanEvaluator | None:

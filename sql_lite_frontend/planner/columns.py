@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.values import fit_numeric
@@ -62,7 +63,11 @@ def coerce_to_column(column: Column, value: Expression, location: int) -> Expres
             return fit_numeric(number, digits, scale)
 
         expression = Operation(
-            f"fit_{column.digits}_{column.scale}", (expression,), column.type, expression.nullable, fit
+            f"fit_{column.digits}_{column.scale}",
+            (expression,),
+            column.type,
+            expression.nullable,
+            elementwise(fit, column.type),
         )
     return enforce_not_null(column, fit_declared(expression, column.declared, column.name))
 

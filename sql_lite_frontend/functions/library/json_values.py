@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base import json_text
+from argosy.sql.base.arrays import Array, format_json
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load
 from argosy.sql.base.types import Type
@@ -174,6 +175,8 @@ def from_sql(value: Any) -> str:
         return to_text(value)
     if isinstance(value, bytes):
         return json_text.quote("\\x" + value.hex())
+    if isinstance(value, Array):
+        return check_text_length(format_json(value, from_sql))
     if isinstance(value, datetime):
         return json_text.quote(value.isoformat())
     return check_text_length(json_text.quote(to_text(value)))

@@ -5,9 +5,19 @@ from dataclasses import replace
 from operator import itemgetter
 from typing import Any
 
+from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.declared import make_fit, padded_length
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEMPORAL_TYPES, TEXT_FORM_TYPES, Type, TypeInfo, common_type
+from argosy.sql.base.types import (
+    ARRAY_TYPES,
+    JSON_TYPES,
+    NUMBER_TYPES,
+    TEMPORAL_TYPES,
+    TEXT_FORM_TYPES,
+    Type,
+    TypeInfo,
+    common_type,
+)
 from argosy.sql.base.values import CASTS, can_cast, parse_bytea, to_text
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
@@ -81,7 +91,8 @@ def fit_declared(expression: Expression, declared: str, column: str | None) -> E
     if not declared or expression.declared == declared:
         return expression
     name = f"{'to' if column is None else 'fit'}_{declared}"
-    return replace(strict(name, (expression,), expression.type, make_fit(declared, column)), declared=declared)
+    fit = elementwise(make_fit(declared, column), expression.type)
+    return replace(strict(name, (expression,), expression.type, fit), declared=declared)
 
 
 def to_client_type(expression: Expression) -> Expression:
@@ -95,7 +106,8 @@ def to_result(expression: Expression) -> Expression:
     if expression.type is Type.ANY:
         return strict("any_value", (expression,), Type.ANY, itemgetter(1))
     if length := padded_length(expression.declared):
-        padded = strict(f"pad_{length}", (expression,), Type.TEXT, lambda text: text.ljust(length))
+        pad = elementwise(lambda text: text.ljust(length), expression.type)
+        padded = strict(f"pad_{length}", (expression,), expression.type, pad)
         return replace(padded, declared=expression.declared)
     return to_client_type(expression)
 
@@ -142,7 +154,7 @@ def _is_assignable(expression: Expression, sql_type: Type) -> bool:
     if source_type is Type.TEXT:
         is_selected_literal = isinstance(expression, Field) and expression.literal
         is_formatted_time = isinstance(expression, Operation) and expression.name == "strftime"
-        return sql_type in (Type.UUID, *JSON_TYPES) or is_selected_literal or is_formatted_time
+        return sql_type in (Type.UUID, *JSON_TYPES, *ARRAY_TYPES) or is_selected_literal or is_formatted_time
     if sql_type is Type.TIME:
         return source_type in (Type.TIMESTAMP, Type.TIMESTAMPTZ)
     return sql_type is Type.TEXT and source_type in (Type.UUID, *JSON_TYPES)
@@ -170,7 +182,7 @@ def adapt_literal(expression: Expression, sql_type: Type) -> Expression | None:
     A quoted literal can be read as any type, and 0 and 1 can be read as BOOLEAN. A text parameter can stand only for
     the types that are written in quotes, so that passing "1" for a number remains an error.
     """
-    if sql_type in TEXT_FORM_TYPES:
+    if sql_type in TEXT_FORM_TYPES or sql_type.element:
         return cast(expression, sql_type, -1) if is_text_literal(expression) else None
     if not isinstance(expression, Constant) or expression.value is None:
         return None

@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from argosy.sql.base.arrays import format_json
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import NULL
 from argosy.sql.base.types import JSON_TYPES, Type
@@ -13,8 +14,16 @@ from argosy.sql.planner.binding.overloads import bind_overload
 Arguments = tuple[Expression, ...]
 
 
+def _merge_documents(value: Expression) -> Expression:
+    """Return an array of JSON values as one JSON value, and any other value as it is."""
+    if value.type.element not in JSON_TYPES:
+        return value
+    return strict("array_to_json", (value,), Type.JSON, partial(format_json, write=str))
+
+
 def _element(value: Expression) -> Expression:
     """Return the JSON text of a value, which is `null` for NULL."""
+    value = _merge_documents(value)
     if value.type in JSON_TYPES:
         return Operation("coalesce", (value, Constant(NULL, value.type)), value.type, False)
     value = value if value.type is Type.EXACT_REAL else to_result(value)  # A decimal literal keeps its digits.
@@ -39,8 +48,8 @@ def _build(name: str, style: str, brackets: str, args: Arguments, location: int)
 def _to_json(name: str, sql_type: Type, args: Arguments, location: int) -> Expression:
     if len(args) != 1:
         raise SqlError("42883", f"{name} takes exactly one argument", location)
-    if args[0].type in JSON_TYPES:
-        return cast(args[0], sql_type, location)
+    if (document := _merge_documents(args[0])).type in JSON_TYPES:
+        return cast(document, sql_type, location)
     if name == "json_quote":
         return _element(args[0])
     return cast(strict("to_json", (to_result(args[0]),), Type.JSON, json_values.from_sql), sql_type, location)

@@ -67,7 +67,7 @@ def test_expression_gives_the_result_of_sqlite(module_session, expression):
         ("40000::smallint", "22003"),
         ("1e999", "22003"),
         ("1.5 & 1", "42804"),
-        ("'a'::text[]", "0A000"),
+        ("'a'::text[]", "22P02"),
         ("'10:00'::time with time zone", "0A000"),
         ("'a' COLLATE \"de_DE\"", "0A000"),
         ("'a' COLLATE NOCASE", "0A000"),

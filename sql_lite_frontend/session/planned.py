@@ -29,7 +29,7 @@ from argosy.sql.session.result import Result
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.key_encoding import VERSION_BYTES
+from argosy.sql.storage.key_encoding import VERSION_BYTES, VERSION_KEY
 from argosy.sql.storage.unpublished.transaction import as_loading
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete
@@ -41,10 +41,13 @@ def execute_planned(
 ) -> Coro[Result]:
     """Execute a statement, prefetching its likely first key together with the catalog version."""
     transaction, schemas = state.transaction, engine.schemas
-    cache_key = parsed.text, tuple(map(type, params))
+    cache_key = parsed.plan_key or (parsed.text, tuple(map(type, params)))
     last_plan: Executable | None = schemas.latest.plans.get(cache_key)
     prefetch_key = None if last_plan is None else last_plan.first_key(params)
-    schema = yield from schemas.current(transaction, prefetch_key)
+    if state.autocommit:
+        schema = yield from schemas.current(transaction, prefetch_key)
+    else:
+        schema = yield from current_schema(engine, state, prefetch_key)
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.table_sizes and (yield from _is_outdated(compiled.prepared, state))):
         if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
@@ -54,7 +57,7 @@ def execute_planned(
         if (result := (yield from insert_literals(parsed.statement, schema, engine, state))) is not None:
             return result
         prepared = yield from prepare_statement(
-            parsed.statement, parsed.param_spec, schema, state, parameter_types(params)
+            parsed.statement, parsed.param_spec, schema, state, parsed.param_types or parameter_types(params)
         )
         compiled = schema.cache_plan(cache_key, compile_plan(prepared))
     if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
@@ -74,6 +77,16 @@ def execute_planned(
     if compiled.prepared.uses_session:
         return (yield from SessionCalls(schema, state).run(partial(_run_to_end, compiled, params, schema, state)))
     return (yield from _run(compiled, params, schema, state))
+
+
+def current_schema(engine: EngineResources, state: TransactionState, prefetch_key: bytes | None = None) -> Coro[Schema]:
+    """Return the schema of a transaction, which reads the catalog version only once unless it changes the catalog."""
+    transaction = state.transaction
+    if as_loading(transaction) or transaction.range_key(VERSION_KEY) in transaction.state.writes:
+        return (yield from engine.schemas.current(transaction, prefetch_key))
+    schema: Schema = state.schema or (yield from engine.schemas.current(transaction, prefetch_key))
+    state.schema = schema
+    return schema
 
 
 def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionState) -> Coro[bool]:

@@ -88,8 +88,11 @@ class Session:
 
         The text and the parameters are checked immediately. EXPLAIN without ANALYZE does not need parameter values.
         """
-        parsed, params = self._parse_and_bind(text, parameters)
-        statement = parsed.statement
+        return self.execute_parsed(*self._parse_and_bind(text, parameters))
+
+    def execute_parsed(self, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[Result]:
+        """Return the coroutine that executes a statement with valid parameter values. It raises SqlError."""
+        statement, text = parsed.statement, parsed.text
         if isinstance(statement, ast.TransactionStmt):
             return translate_errors(self._execute_transaction_stmt(statement), text)
         if isinstance(statement, ast.Query):
@@ -214,10 +217,14 @@ class Session:
             state.order_after_reservations()
             return result, state.pending
 
-        result, pending = yield from self._engine.database.run(attempt)
+        result, pending = yield from self._run_with_retries(attempt)
         if pending is not NO_WORK:
             yield from self._after_commit(pending)
         return result
+
+    def _run_with_retries(self, attempt: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
+        """Run and commit a statement outside BEGIN, and retry it after a definite abort."""
+        return self._engine.database.run(attempt)
 
     def _run_with_storage(self, statement: Any, body: Callable[[TransactionState], Coro[T]]) -> Coro[T]:
         """Run a statement that may create storage. The DB-API begins its transaction only after `execute` returns."""
@@ -271,11 +278,14 @@ class Session:
             if state.deferred_checks:
                 yield from self._run_deferred_checks(state)
             state.order_after_reservations()
-            yield from state.transaction.commit()
+            yield from self._commit_writes(state)
         finally:
             state.transaction.rollback()
         yield from reclaim(self._engine, self.progress)
         yield from self._after_commit(state.pending)
+
+    def _commit_writes(self, state: TransactionState) -> Coro[object]:
+        return state.transaction.commit()
 
     def _run_deferred_checks(self, state: TransactionState) -> Coro[None]:
         schema = yield from self._engine.schemas.current(state.transaction)
@@ -333,7 +343,7 @@ class Session:
     def _cached_point_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> PointQuery | None:
         """Return the latest known schema, the cached plan and the row key if this is a point query, or else None."""
         schema = self._engine.schemas.latest
-        compiled: Executable | None = schema.plans.get((parsed.text, tuple(map(type, params))))
+        compiled: Executable | None = schema.plans.get(parsed.plan_key or (parsed.text, tuple(map(type, params))))
         if compiled is None or compiled.point_plan is None:
             return None
         key = compiled.first_key(params)

@@ -13,6 +13,7 @@ stored.py       the stored form of PostgreSQL's expressions and queries; postgre
 tokens.py       a cursor over tokens, for the statements that sqlglot misreads or does not know
 utility/        the parsers of those statements
 schema/         ALTER, DROP, TRUNCATE, SHOW, indexes, views and comments
+postgres/       the parser of PostgreSQL's dialect, which produces the same AST
 ast.py          the AST classes
 parameters.py   matching of supplied values to `?` and `:name` parameters
 """

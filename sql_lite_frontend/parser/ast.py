@@ -56,6 +56,7 @@ class Column:
     table: str
     name: str
     location: int = -1
+    dialect: Dialect = Dialect.ARGOSY  # PostgreSQL's names match only exactly.
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +174,7 @@ class TableName:
     alias: str
     location: int = -1
     schema: str = ""
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,6 +237,7 @@ class Join:
     condition: Any | None
     using: tuple[Column, ...] = ()
     natural: bool = False
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)
@@ -270,6 +273,7 @@ class Select:
     distinct: bool = False
     distinct_on: tuple[Any, ...] = ()
     windows: tuple[tuple[str, Window], ...] = ()
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)

@@ -47,6 +47,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/parser/conversion.py",
         "sql_lite_frontend/parser/dialect/*",
     ),
+    "pgparse": ("sql_lite_frontend/parser/postgres/library.py",),
     "sqlalchemy": ("argosy/sqlalchemy/*",),
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
@@ -73,6 +74,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
+        "sql_lite_frontend/parser/postgres/library.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
         "node/base/interrupts.py",

@@ -1,6 +1,8 @@
-"""The parts of queries that sql_lite_frontend/parser/select.py delegates.
+"""The parts of queries that the parsers delegate. All but expressions.py serve both dialects.
 
 expressions.py   the conversion of window calls, row values, ANY and ALL from sqlglot
+budget.py        the limits on the size of the AST, and the scope of WITH queries
+lowering.py      the rewrites of collations, quantifiers and aggregate calls
 row_values.py    comparisons of row values, rewritten as comparisons of their columns
 recursion.py     the form of a recursive WITH query
 """

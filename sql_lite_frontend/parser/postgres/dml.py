@@ -1,0 +1,136 @@
+"""The translation of INSERT, UPDATE and DELETE."""
+
+from collections.abc import Callable
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
+from argosy.sql.parser.postgres.expression.casts import unqualified
+from argosy.sql.parser.postgres.expression.operators import is_scalar_subquery
+from argosy.sql.parser.postgres.from_clause import from_clause
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, rule, unsupported
+from argosy.sql.parser.postgres.queries import QUERY_FIELDS
+from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.query.lowering import check_collation, subquery_columns
+
+_OVERRIDING = {"OVERRIDING_SYSTEM_VALUE": "system", "OVERRIDING_USER_VALUE": "user"}
+_PLAIN_VALUES_FIELDS = {"valuesLists", "limitOption", "op"}
+
+
+def _insert(translator: Translator, fields: Node) -> ast.Insert:
+    table = translator.table_name(fields["relation"])
+    columns: tuple[ast.Column, ...] | None = tuple(_target(translator, each) for each in fields.get("cols", ()))
+    source, query = fields.get("selectStmt"), None
+    rows: tuple[tuple[Any, ...], ...] = ()
+    if source is None:
+        columns, rows = None, ((),)
+    elif source["SelectStmt"].keys() == _PLAIN_VALUES_FIELDS:
+        lists = source["SelectStmt"]["valuesLists"]
+        rows = tuple([tuple([_value(translator, cell) for cell in each["List"]["items"]]) for each in lists])
+        if uneven := next((each for each in rows if len(each) != len(rows[0])), None):
+            raise SqlError("42601", "VALUES lists must all be the same length", uneven[0].location)
+    else:
+        query = translator.query(source)
+    conflict = _on_conflict(translator, fields["onConflictClause"]) if "onConflictClause" in fields else None
+    overriding = _OVERRIDING.get(fields["override"], "")
+    return ast.Insert(table, columns, rows, query, conflict, _returning(translator, fields), "", overriding, POSTGRES)
+
+
+def _target(translator: Translator, node: Node) -> ast.Column:
+    fields, location = node["ResTarget"], translator.location(node)
+    if "indirection" in fields:
+        hint = "assign the whole value, and do not qualify the column with its table"
+        raise unsupported("assigning to an element or a field of a column", location, hint)
+    return ast.Column("", fields["name"], location, POSTGRES)
+
+
+def _value(translator: Translator, node: Node) -> Any:
+    return ast.Default(translator.location(node)) if "SetToDefault" in node else translator.expression(node)
+
+
+def _returning(translator: Translator, fields: Node) -> tuple[ast.SelectItem, ...]:
+    return translator.queries.select_list(fields["returningList"]) if "returningList" in fields else ()
+
+
+def _on_conflict(translator: Translator, fields: Node) -> ast.OnConflict:
+    translator.check_fields(fields, "ON CONFLICT", "action", "infer", "targetList", "whereClause")
+    infer = fields.get("infer", {})
+    location = translator.location(infer or fields)
+    target = tuple(_conflict_key(translator, each["IndexElem"], location) for each in infer.get("indexElems", ()))
+    predicate = translator.optional(infer.get("whereClause"))
+    assignments = _assignments(translator, fields["targetList"]) if "targetList" in fields else None
+    where = translator.optional(fields.get("whereClause"))
+    return ast.OnConflict(target, assignments, where, location, infer.get("conname", ""), predicate)
+
+
+def _conflict_key(translator: Translator, fields: Node, location: int) -> Any:
+    translator.check_fields(fields, "a conflict target", "name", "expr", "ordering", "nulls_ordering", "collation")
+    if fields["ordering"] != "SORTBY_DEFAULT" or fields["nulls_ordering"] != "SORTBY_NULLS_DEFAULT":
+        raise SqlError("42P10", "ASC, DESC and NULLS are not allowed in ON CONFLICT", location)
+    if "collation" in fields:
+        check_collation(unqualified(fields["collation"], location), location)
+    return translator.optional(fields.get("expr")) or ast.Column("", fields["name"], location, POSTGRES)
+
+
+def _assignments(translator: Translator, nodes: list[Node]) -> tuple[tuple[ast.Column, Any], ...]:
+    """Translate a SET clause. The grammar repeats the source of `(a, b) = …` for each column."""
+    assignments, row = [], tuple[Any, ...]()
+    for each in nodes:
+        node = each["ResTarget"]["val"]
+        multiple = node.get("MultiAssignRef")
+        if multiple is not None and multiple["colno"] == 1:
+            row = _assigned_row(translator, multiple["source"], multiple["ncolumns"])
+        value = _value(translator, node) if multiple is None else row[multiple["colno"] - 1]
+        assignments.append((_target(translator, each), value))
+    return tuple(assignments)
+
+
+def _assigned_row(translator: Translator, source: Node, width: int) -> tuple[Any, ...]:
+    location = translator.location(source)
+    if is_scalar_subquery(source):
+        return subquery_columns(translator.repeated(source, width).query, width, location, POSTGRES)
+    if "RowExpr" not in source:
+        raise unsupported("assigning several columns from anything but a subquery or ROW(…)", location)
+    row = tuple(_value(translator, each) for each in source["RowExpr"].get("args", ()))
+    if len(row) != width:
+        raise SqlError("42601", "number of columns does not match number of values", location)
+    return row
+
+
+def _other_tables(translator: Translator, nodes: list[Node] | None) -> ast.Select | None:
+    """Translate the tables of UPDATE ... FROM or DELETE ... USING to a query, of which only FROM matters."""
+    return None if nodes is None else ast.Select((), *from_clause(translator, nodes), dialect=POSTGRES)
+
+
+def _update(translator: Translator, fields: Node) -> ast.Update:
+    table, others = translator.table_name(fields["relation"]), _other_tables(translator, fields.get("fromClause"))
+    assignments, where = _assignments(translator, fields["targetList"]), translator.optional(fields.get("whereClause"))
+    return ast.Update(table, assignments, where, _returning(translator, fields), others, POSTGRES)
+
+
+def _delete(translator: Translator, fields: Node) -> ast.Delete:
+    table, others = translator.table_name(fields["relation"]), _other_tables(translator, fields.get("usingClause"))
+    return ast.Delete(table, translator.optional(fields.get("whereClause")), _returning(translator, fields), others)
+
+
+def _write_rule(translate: Callable[[Translator, Node], Any], tag: str, *known: str) -> Rule:
+    def with_ctes(translator: Translator, fields: Node) -> tuple[Any, str]:
+        if "withClause" not in fields:
+            return translate(translator, fields), tag
+        with translator.queries.cte_scope(fields):
+            return translate(translator, fields), tag
+
+    return rule(with_ctes, "relation", "returningList", "withClause", *known)
+
+
+def _select(translator: Translator, fields: Node) -> tuple[ast.Query, str]:
+    return translator.queries.query(fields), "SELECT"
+
+
+# The statements that have a plan. Each translation returns the statement and its command tag.
+RULES = {
+    "SelectStmt": rule(_select, *QUERY_FIELDS),
+    "InsertStmt": _write_rule(_insert, "INSERT", "cols", "selectStmt", "onConflictClause", "override"),
+    "UpdateStmt": _write_rule(_update, "UPDATE", "targetList", "whereClause", "fromClause"),
+    "DeleteStmt": _write_rule(_delete, "DELETE", "whereClause", "usingClause"),
+}

@@ -1,0 +1,75 @@
+"""The translation of tables, subqueries, functions and joins in FROM."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import JOINS_MAX
+from argosy.sql.parser import ast
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, rule, strings, unsupported
+from argosy.sql.parser.postgres.output_names import output_name
+
+if TYPE_CHECKING:
+    from argosy.sql.parser.postgres.translator import Translator
+
+
+def from_clause(translator: "Translator", nodes: Sequence[Node]) -> tuple[ast.FromItem | None, tuple[ast.Join, ...]]:
+    """Return the first item of FROM and the joins that follow it. A comma binds less tightly than JOIN."""
+    if not nodes:
+        return None, ()
+    source, joins = _unnested(translator.apply(_RULES, nodes[0]))
+    if len(nodes) > JOINS_MAX + 1:
+        raise SqlError("54000", f"query has more than {JOINS_MAX} joins", source.location)
+    return source, (*joins, *(ast.Join("inner", translator.apply(_RULES, each), None) for each in nodes[1:]))
+
+
+def _unnested(item: ast.FromItem) -> tuple[ast.FromItem, tuple[ast.Join, ...]]:
+    return (item.source, item.joins) if isinstance(item, ast.JoinedTable) and not item.alias else (item, ())
+
+
+def _alias(fields: Node) -> tuple[str, tuple[str, ...]]:
+    """Return the alias of an item, which may be empty, and its column aliases."""
+    alias = fields.get("alias")
+    return ("", ()) if alias is None else (alias["aliasname"], strings(alias.get("colnames")))
+
+
+def _table(translator: "Translator", fields: Node) -> ast.FromItem:
+    table, (_, columns) = translator.table_name(fields), _alias(fields)
+    item = translator.queries.named_item(table)
+    return ast.JoinedTable(item, (), table.alias, columns, table.location) if columns else item
+
+
+def _subquery(translator: "Translator", fields: Node) -> ast.DerivedTable:
+    (alias, columns), is_lateral = _alias(fields), "lateral" in fields
+    query = translator.queries.subquery(fields["subquery"]) if is_lateral else translator.query(fields["subquery"])
+    return ast.DerivedTable(query, alias or translator.queries.unused_alias(), columns, False, lateral=is_lateral)
+
+
+def _function(translator: "Translator", fields: Node) -> ast.TableFunction:
+    """Translate a function in FROM. It sees the items before it, with or without LATERAL."""
+    node, definitions = fields["functions"][0]["List"]["items"]
+    call, (alias, columns) = translator.expression(node), _alias(fields)
+    if len(fields["functions"]) > 1 or definitions:
+        raise unsupported("ROWS FROM with several functions or with column definitions", call.location)
+    if not isinstance(call, ast.Call):
+        raise unsupported("this kind of expression in FROM", call.location)
+    return ast.TableFunction(call, alias or output_name({"val": node}), columns, call.location, "ordinality" in fields)
+
+
+def _join(translator: "Translator", fields: Node) -> ast.JoinedTable:
+    source, joins = _unnested(translator.apply(_RULES, fields["larg"]))
+    table = translator.apply(_RULES, fields["rarg"])
+    if len(joins) == JOINS_MAX:
+        raise SqlError("54000", f"query has more than {JOINS_MAX} joins", table.location)
+    using = tuple(ast.Column("", each, table.location, POSTGRES) for each in strings(fields.get("usingClause")))
+    kind, condition = fields["jointype"].removeprefix("JOIN_").lower(), translator.optional(fields.get("quals"))
+    join = ast.Join(kind, table, condition, using, "isNatural" in fields, POSTGRES)
+    return ast.JoinedTable(source, (*joins, join), *_alias(fields), source.location)
+
+
+_RULES = {
+    "RangeVar": rule(_table, "catalogname", "schemaname", "relname", "inh", "relpersistence", "alias"),
+    "RangeSubselect": rule(_subquery, "subquery", "alias", "lateral"),
+    "RangeFunction": rule(_function, "functions", "alias", "lateral", "ordinality", "is_rowsfrom"),
+    "JoinExpr": rule(_join, "jointype", "larg", "rarg", "quals", "usingClause", "isNatural", "alias"),
+}

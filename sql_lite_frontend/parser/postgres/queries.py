@@ -1,0 +1,166 @@
+"""The translation of SELECT, VALUES, set operations and WITH."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.types import Type
+from argosy.sql.parser import ast
+from argosy.sql.parser.postgres.expression.calls import sort_keys, window
+from argosy.sql.parser.postgres.from_clause import from_clause
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, strings, syntax_name, unsupported, unwrap
+from argosy.sql.parser.postgres.output_names import output_name
+from argosy.sql.parser.query.budget import QueryBudget
+
+if TYPE_CHECKING:
+    from argosy.sql.parser.postgres.translator import Translator
+
+TRAILING_FIELDS = ("sortClause", "limitCount", "limitOffset")
+# FOR UPDATE needs no lock, because a transaction is aborted if a row that it read changes before it writes.
+_COMMON_FIELDS = ("op", "limitOption", "withClause", "lockingClause", *TRAILING_FIELDS)
+_SELECT_FIELDS = (
+    "targetList", "fromClause", "whereClause", *_COMMON_FIELDS, "groupClause", "groupDistinct", "havingClause",
+    "distinctClause", "windowClause",
+)  # fmt: skip
+QUERY_FIELDS = (*_SELECT_FIELDS, "valuesLists", "larg", "rarg", "all")
+
+Trailing = tuple[tuple[ast.OrderByItem, ...], Any | None, Any | None]
+
+
+class QueryTranslator(QueryBudget):
+    """The translator for the queries of one statement."""
+
+    def __init__(self, translator: "Translator") -> None:
+        super().__init__(translator)
+        self._translator = translator
+
+    def query(self, fields: Node) -> ast.Query:
+        """Translate the fields of a SelectStmt."""
+        self._count_queries(1, 1, -1)
+        self._depth += 1
+        if "withClause" in fields:
+            with self.cte_scope(fields):
+                query = self._body(fields)
+        else:
+            query = self._body(fields)
+        self._depth -= 1
+        return query
+
+    def subquery(self, node: Node) -> ast.Query:
+        """Translate a query that can refer to the columns of the one around it."""
+        self._level += 1
+        query = self._translator.query(node)
+        self._level -= 1
+        return query
+
+    def named_item(self, table: ast.TableName) -> ast.FromItem:
+        """Return the table or the WITH query that a name in FROM refers to."""
+        return table if table.schema else self._resolve_cte(table)
+
+    def unused_alias(self) -> str:
+        """Return an alias for the latest subquery, which no other one has."""
+        return f"unnamed_subquery {self._count}"
+
+    @contextmanager
+    def cte_scope(self, fields: Node) -> Iterator[None]:
+        """Make the names that the WITH clause of a statement defines visible inside the context."""
+        translator, outer_ctes, names = self._translator, self._ctes, set[str]()
+        clause = fields.get("withClause", {})
+        self._ctes = dict(outer_ctes)
+        for each in clause.get("ctes", ()):
+            cte = each["CommonTableExpr"]
+            translator.check_fields(cte, "WITH", "ctename", "aliascolnames", "ctematerialized", "ctequery")
+            name, location = cte["ctename"], translator.location(cte)
+            if name in names:
+                raise SqlError("42701", f'WITH query name "{name}" specified more than once', location)
+            names.add(name)
+            if (kind := unwrap(cte["ctequery"])[0]) != "SelectStmt":
+                raise unsupported(f"{syntax_name(kind)} in WITH", location, "use several statements in a transaction")
+            convert = partial(translator.query, cte["ctequery"])
+            self._define_cte(name, strings(cte.get("aliascolnames")), convert, "recursive" in clause, location)
+        yield
+        self._ctes = outer_ctes
+
+    def _body(self, fields: Node) -> ast.Query:
+        if "larg" in fields:
+            return self._set_operation(fields)
+        if "valuesLists" not in fields:
+            return self._select(fields)
+        self._translator.check_fields(fields, "VALUES", "valuesLists", *_COMMON_FIELDS)
+        rows = tuple(self._translator.expressions(each["List"]["items"]) for each in fields["valuesLists"])
+        return ast.Values(rows, *self._trailing_clauses(fields), rows[0][0].location, POSTGRES)
+
+    def _set_operation(self, fields: Node) -> ast.SetOperation:
+        """Flatten the nested tree for `a UNION b UNION c` into one node with three operands."""
+        operator, keeps_all = fields["op"].removeprefix("SETOP_"), "all" in fields
+        self._translator.check_fields(fields, operator, "larg", "rarg", "all", *_COMMON_FIELDS)
+        parts, left = [fields["rarg"]], fields["larg"]
+        plain_fields = {"op", "larg", "rarg", "limitOption", *(("all",) if keeps_all else ())}
+        while left["op"] == fields["op"] and left.keys() == plain_fields:
+            parts.append(left["rarg"])
+            left = left["larg"]
+        operands = tuple(self.query(each) for each in (left, *reversed(parts)))
+        return ast.SetOperation(operator.lower(), keeps_all, operands, *self._trailing_clauses(fields), -1, POSTGRES)
+
+    def _trailing_clauses(self, fields: Node) -> Trailing:
+        if fields["limitOption"] == "LIMIT_OPTION_DEFAULT" and "sortClause" not in fields:
+            return (), None, None
+        if fields["limitOption"] == "LIMIT_OPTION_WITH_TIES":
+            hint = "filter on rank() OVER (ORDER BY …) in a subquery"
+            raise unsupported("FETCH FIRST WITH TIES", self._translator.location(fields["limitCount"]), hint)
+        order = sort_keys(self._translator, fields.get("sortClause"))
+        _check_keys([each.expression for each in order], "ORDER BY")
+        return order, self._row_count(fields.get("limitCount")), self._row_count(fields.get("limitOffset"))
+
+    def _row_count(self, node: Node | None) -> Any | None:
+        """Translate the count of LIMIT or OFFSET. The grammar turns ALL into NULL."""
+        return None if node is None or "isnull" in node.get("A_Const", ()) else self._translator.expression(node)
+
+    def _select(self, fields: Node) -> ast.Select:
+        translator = self._translator
+        translator.check_fields(fields, "SELECT", *_SELECT_FIELDS)
+        source, joins = from_clause(translator, fields.get("fromClause", ()))
+        outputs = self.select_list(fields.get("targetList", ()))
+        where, having = translator.optional(fields.get("whereClause")), translator.optional(fields.get("havingClause"))
+        group = self._group_by(fields["groupClause"]) if "groupClause" in fields else ()
+        if "groupClause" in fields and not group:  # GROUP BY () makes one group, as HAVING alone does.
+            having = having or ast.Constant(True, Type.BOOLEAN)
+        is_distinct = fields.get("distinctClause") == [{}]
+        distinct_on = () if is_distinct else translator.expressions(fields.get("distinctClause"))
+        _check_keys(distinct_on, "DISTINCT ON")
+        definitions = (each["WindowDef"] for each in fields.get("windowClause", ()))
+        windows = tuple((each["name"], window(translator, each)) for each in definitions)
+        trailing = self._trailing_clauses(fields)
+        return ast.Select(
+            outputs, source, joins, where, group, having, *trailing, is_distinct, distinct_on, windows, POSTGRES
+        )
+
+    def _group_by(self, nodes: list[Node]) -> tuple[Any, ...]:
+        """Translate the keys of GROUP BY, in which `(a, b)` stands for both keys and `()` for none."""
+        keys: list[Any] = []
+        for each in nodes:
+            kind, fields = unwrap(each)
+            if kind == "RowExpr" and fields["row_format"] == "COERCE_IMPLICIT_CAST":
+                keys += self._group_by(fields["args"])
+            elif kind != "GroupingSet" or fields["kind"] != "GROUPING_SET_EMPTY":
+                keys.append(self._translator.expression(each))
+        _check_keys(keys, "GROUP BY")
+        return tuple(keys)
+
+    def select_list(self, nodes: list[Node]) -> tuple[ast.SelectItem, ...]:
+        """Translate a select list or a RETURNING list. Every item gets its name, which ORDER BY can then use."""
+        if len(nodes) > COLUMNS_MAX:
+            location = self._translator.location(nodes[COLUMNS_MAX])
+            raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", location)
+        targets = [each["ResTarget"] for each in nodes]
+        return tuple([ast.SelectItem(self._translator.expression(each["val"]), output_name(each)) for each in targets])
+
+
+def _check_keys(keys: Any, clause: str) -> None:
+    """Raise 42601 if a key is a constant that cannot be the number of a column."""
+    for each in keys:
+        if type(each) is ast.Constant and each.type is not Type.INTEGER:
+            raise SqlError("42601", f"non-integer constant in {clause}", each.location)

@@ -1,0 +1,101 @@
+"""The entry points of the parser for PostgreSQL's dialect, and the choice of the translation for each statement."""
+
+from dataclasses import dataclass
+from itertools import islice, takewhile
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
+from argosy.sql.parser.postgres import dml, session
+from argosy.sql.parser.postgres.library import parse_tree
+from argosy.sql.parser.postgres.nodes import Node, unsupported, unwrap
+from argosy.sql.parser.postgres.scanner import scan, too_deep
+from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.utility.postgres_ast import Refused
+
+_RULES = dml.RULES | session.RULES
+_SPACE = " \t\r\n\f\v"
+# The words after which the name of a statement continues, as in CREATE OR REPLACE FUNCTION.
+_LEADING_WORDS = frozenset((
+    "CREATE", "ALTER", "DROP", "OR", "REPLACE", "REFRESH", "MATERIALIZED", "FOREIGN", "DATA", "EVENT", "CONSTRAINT",
+    "DEFAULT", "TEXT", "SEARCH", "ACCESS", "SECURITY", "IMPORT", "REASSIGN", "LARGE",
+))  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class PostgresStatement:
+    """One statement of a script. `text` begins at the character `offset` of the script, and locations refer to it.
+
+    `tag` is the command tag without a row count. It is empty if `statement` is `Refused`.
+    """
+
+    statement: Any
+    parameter_count: int
+    text: str
+    offset: int
+    tag: str
+
+
+def parse_script(text: str) -> list[PostgresStatement]:
+    """Parse any number of statements. Raises SqlError if the text exceeds a limit or has a syntax error."""
+    try:
+        trees = parse_tree(text)
+    except SqlError as error:
+        raise error.with_text(text) from None
+    data = None if text.isascii() else text.encode()
+    statements, previous, offset = [], 0, 0
+    for each in trees:
+        start = each.get("stmt_location", 0)
+        end = start + each["stmt_len"] if "stmt_len" in each else None
+        if data is None:
+            source, offset = text[start:end], start
+        else:
+            source, offset, previous = data[start:end].decode(), offset + len(data[previous:start].decode()), start
+        indent = len(source) - len(source.lstrip(_SPACE))
+        statements.append(_translate(each["stmt"], source.strip(_SPACE), start + indent, offset + indent))
+    return statements
+
+
+def _translate(node: Node, text: str, start: int, offset: int) -> PostgresStatement:
+    translator = Translator(text, start)
+    try:
+        statement, tag = _statement(translator, node)
+    except SqlError as error:
+        statement, tag = Refused(error.with_text(text)), ""
+    except RecursionError:
+        statement, tag = Refused(too_deep()), ""
+    return PostgresStatement(statement, translator.parameter_count, text, offset, tag)
+
+
+def _statement(translator: Translator, node: Node) -> tuple[Any, str]:
+    kind, _ = unwrap(node)
+    if kind in _RULES:
+        translated: tuple[Any, str] = translator.apply(_RULES, node)
+        return translated
+    if kind == "MergeStmt":
+        raise unsupported("MERGE", hint="use INSERT … ON CONFLICT")
+    words = [translator.text[each.start : each.end][:40].upper() for each in islice(scan(translator.text), 5)]
+    length = len(list(takewhile(_LEADING_WORDS.__contains__, words))) + 1
+    raise unsupported(" ".join(words[:length]), next(scan(translator.text)).start)
+
+
+def parse_query(text: str) -> ast.Query:
+    """Parse the text of a stored query. Raises SqlError."""
+    return Translator(text).query(_only_statement(text))
+
+
+def parse_expression(text: str) -> Any:
+    """Parse the text of a stored expression. Raises SqlError."""
+    prefix = "SELECT "
+    fields = _only_statement(prefix + text)["SelectStmt"]
+    if fields.keys() != {"targetList", "limitOption", "op"} or len(fields["targetList"]) != 1:
+        raise SqlError("42601", "expected one expression")
+    return Translator(text, len(prefix)).expression(fields["targetList"][0]["ResTarget"]["val"])
+
+
+def _only_statement(text: str) -> Node:
+    trees = parse_tree(text)
+    if len(trees) != 1:
+        raise SqlError("42601", "expected one statement")
+    node: Node = trees[0]["stmt"]
+    return node

@@ -1,0 +1,119 @@
+"""The limits on the size of a statement's AST, and the WITH queries that count towards them at each use.
+
+A WITH query is inlined at each use, and some operands appear several times in the AST. Each copy is counted, because
+the size could otherwise double with each level of nesting.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, QUERIES_MAX, QUERY_DEPTH_MAX
+from argosy.sql.parser import ast
+from argosy.sql.parser.query.recursion import recursive_query
+
+
+def expression_too_deep(location: int) -> SqlError:
+    """Return the error for an expression that exceeds `EXPRESSION_DEPTH_MAX`."""
+    return SqlError("54001", f"expression is nested more than {EXPRESSION_DEPTH_MAX} levels deep", location)
+
+
+class ExpressionBudget:
+    """The base of a converter of expressions, which counts their nodes and tracks their depth."""
+
+    def __init__(self, nodes_max: int = EXPRESSION_NODES_MAX) -> None:
+        self._nodes_max = nodes_max
+        self._depth = self._max_depth = self._node_count = 0
+
+    @contextmanager
+    def measure(self) -> Iterator[Callable[[], tuple[int, int]]]:
+        """Yield a function that returns the node count and depth of the expressions converted inside the context."""
+        before, deepest, self._max_depth = self._node_count, self._max_depth, self._depth
+        yield lambda: (self._node_count - before, self._max_depth - self._depth)
+        self._max_depth = max(deepest, self._max_depth)
+
+    def count_reuse(self, size: tuple[int, int], location: int) -> None:
+        """Count another use of expressions whose `size` came from `measure`. Raises 54001 if that exceeds a limit."""
+        nodes, depth = size
+        self._count_nodes(nodes)
+        if self._depth + depth > EXPRESSION_DEPTH_MAX:
+            raise expression_too_deep(location)
+        self._max_depth = max(self._max_depth, self._depth + depth)
+
+    def _count_nodes(self, nodes: int) -> None:
+        self._node_count += nodes
+        if self._node_count > self._nodes_max:
+            raise SqlError("54001", f"statement has more than {self._nodes_max} expressions, counting each repetition")
+
+
+@dataclass(frozen=True, slots=True)
+class Cte:
+    """A WITH query and the cost of one use of it: its query count, query depth and expression size.
+
+    `level` is the number of expression subqueries around its definition.
+    """
+
+    query: ast.Query
+    columns: tuple[str, ...]
+    query_count: int
+    depth: int
+    expression_size: tuple[int, int]
+    level: int
+
+
+@dataclass(slots=True)
+class RecursiveName:
+    """The name of a query of WITH RECURSIVE inside its own definition."""
+
+    uses: int = 0
+
+
+class QueryBudget:
+    """The base of a converter of queries, which counts them and holds the WITH queries that are in scope."""
+
+    def __init__(self, expressions: ExpressionBudget) -> None:
+        self._expression_budget = expressions
+        self._ctes: dict[str, Cte | RecursiveName] = {}
+        self._count = self._depth = self._max_depth = self._level = 0
+
+    def _count_queries(self, count: int, depth: int, location: int) -> None:
+        """Count `count` more queries, nested `depth` deep. Raises 54000 or 54001 if that exceeds a limit."""
+        self._count += count
+        if self._count > QUERIES_MAX:
+            raise SqlError(
+                "54000", f"statement has more than {QUERIES_MAX} queries, counting each use of a WITH query", location
+            )
+        if self._depth + depth > QUERY_DEPTH_MAX:
+            raise SqlError("54001", f"queries are nested more than {QUERY_DEPTH_MAX} levels deep", location)
+        self._max_depth = max(self._max_depth, self._depth + depth)
+
+    def _define_cte(
+        self, name: str, columns: tuple[str, ...], convert: Callable[[], ast.Query], recursive: bool, location: int
+    ) -> None:
+        """Add a WITH query, which `convert` returns, to the scope."""
+        own_name = RecursiveName()
+        if recursive:
+            self._ctes[name] = own_name
+        before, max_depth = self._count, self._max_depth
+        self._max_depth = self._depth
+        with self._expression_budget.measure() as size:
+            query = convert()
+            cost = size()
+        depth, self._max_depth = self._max_depth - self._depth, max(max_depth, self._max_depth)
+        count, self._count = self._count - before, before  # A WITH query counts only where it is used.
+        if own_name.uses:
+            query = recursive_query(name, columns, query, own_name.uses, location)
+        self._ctes[name] = Cte(query, columns, count, depth, cost, self._level)
+
+    def _resolve_cte(self, table: ast.TableName) -> ast.FromItem:
+        """Return the WITH query that an unqualified name refers to, or else `table`."""
+        cte, location = self._ctes.get(table.name), table.location
+        if cte is None:
+            return table
+        if isinstance(cte, RecursiveName):
+            cte.uses += 1
+            return ast.WorkTable(table.name, table.alias, location)
+        self._count_queries(cte.query_count, cte.depth, location)
+        self._expression_budget.count_reuse(cte.expression_size, location)
+        return ast.DerivedTable(cte.query, table.alias, cte.columns, True, location, self._level - cte.level)

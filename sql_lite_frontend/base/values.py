@@ -130,6 +130,7 @@ PARAMETER_CHECKS: dict[type, Callable[[Any], Any]] = {
     datetime: _check_datetime,
     time: _check_time,
     timedelta: from_timedelta,
+    Array: lambda array: to_text(array),  # Loaders pass arrays, whose Python class does not tell their SQL type.
 }
 
 

@@ -1,28 +1,24 @@
-"""Conversion of function calls, casts, collations and comparisons with arrays from sqlglot to the AST.
-
-An aggregate takes one value per row and skips NULL. Calls that have two inputs or keep NULL are rewritten to match.
-"""
+"""Conversion of function calls, casts, collations and comparisons with arrays from sqlglot to the AST."""
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 from argosy.sql.base.declared import ColumnType, resolve_type
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.functions.aggregate import AGGREGATES, JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES
-from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS
+from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import check_args, exp, location_of, unsupported
+from argosy.sql.parser.query.lowering import (
+    INTERVAL_ARGUMENTS,
+    OPERATOR_NAMES,
+    check_collation,
+    single_input,
+    within_group,
+)
 
-# Internal operator names of `ast.Call`, which users must not be able to call as functions.
-OPERATOR_NAMES = (
-    "neg", "is_null", "is_true", "is_false", "distinct_from", "like", "ilike", "glob_match", "similar_to", "pair",
-    "json_element", "json_member",
-)  # fmt: skip
-# Collations that order text by code point, as Argosy always does.
-BINARY_COLLATIONS = ("binary", "c", "posix", "default", "ucs_basic", "pg_c_utf8", "c.utf8", "c.utf-8")
-INTERVAL_ARGUMENTS = ("years", "months", "weeks", "days", "hours", "mins", "secs")
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
 
 Convert = Callable[[Any], Any]
@@ -72,19 +68,9 @@ def convert_call(convert: Convert, parsed: Any) -> ast.Call:
     if name in ORDERED_SET_AGGREGATES and not isinstance(parsed.parent, exp.WithinGroup):
         raise SqlError("42601", f"{name} requires WITHIN GROUP (ORDER BY …)", location)
     values = tuple(map(convert, arguments))[:: -1 if parsed.meta.get("reversed") else 1]
-    return ast.Call(name, _single_input(name, values, location), location, distinct, _order_by(convert, order))
-
-
-def _single_input(name: str, arguments: tuple[Any, ...], location: int) -> tuple[Any, ...]:
-    if name in JSON_ARRAY_AGGREGATES:
-        combiner, count = "json_element", 1
-    elif name in JSON_OBJECT_AGGREGATES or name in REGRESSIONS:
-        combiner, count = "pair" if name in REGRESSIONS else "json_member", 2
-    else:
-        return arguments
-    if len(arguments) != count:
-        raise SqlError("42883", f"wrong number of arguments for aggregate function {name}", location)
-    return (ast.Call(combiner, arguments, location),)
+    return ast.Call(
+        name, single_input(name, values, location, Dialect.ARGOSY), location, distinct, _order_by(convert, order)
+    )
 
 
 def _order_by(convert: Convert, parsed: Any) -> tuple[ast.OrderByItem, ...]:
@@ -115,18 +101,7 @@ def convert_within_group(convert: Convert, parsed: Any) -> ast.Call:
     call, order = convert(parsed.this), _order_by(convert, parsed.expression)
     if not isinstance(call, ast.Call) or call.name not in ORDERED_SET_AGGREGATES:
         raise unsupported(parsed, "WITHIN GROUP after this function")
-    if len(order) != 1 or len(call.arguments) != (call.name != "mode") or call.distinct:
-        raise SqlError("42883", f"wrong number of arguments for aggregate function {call.name}", call.location)
-    value = order[0].expression
-    argument = ast.Call("pair", (value, *call.arguments), call.location) if call.arguments else value
-    return replace(call, arguments=(argument,), order_by=order)
-
-
-def check_collation(name: str, location: int) -> None:
-    """Raise 0A000 unless a collation orders text by code point."""
-    if name.lower() not in BINARY_COLLATIONS:
-        hint = "text compares by code point; to ignore case, use LOWER(x), also in an index, or ILIKE"
-        raise SqlError("0A000", f"COLLATE {name[:40]} is not supported here", location, hint)
+    return within_group(call, order)
 
 
 def is_nocase(parsed: Any) -> bool:

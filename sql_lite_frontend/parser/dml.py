@@ -1,13 +1,15 @@
 """Conversion of INSERT, UPDATE and DELETE from sqlglot to the AST."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from copy import copy
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.ddl import StoredExpressionParser
 from argosy.sql.parser.expression import check_args, exp, location_of, parse_identifier, parse_table_name, unsupported
+from argosy.sql.parser.query.lowering import subquery_columns
 from argosy.sql.parser.select import QueryParser
 
 Assignment = tuple[ast.Column, Any]
@@ -137,10 +139,7 @@ def _row_assignment(query_parser: QueryParser, parsed: Any) -> Iterator[Assignme
     columns, row = [_target(query_parser, each) for each in _row_items(parsed.this)], parsed.expression
     location = location_of(parsed)
     if isinstance(row, exp.Subquery):
-        query = query_parser.parse(row)
-        values: list[Any] = [
-            ast.Subquery("scalar", query, None, location, column=(each, len(columns))) for each in range(len(columns))
-        ]
+        values: Sequence[Any] = subquery_columns(query_parser.parse(row), len(columns), location, Dialect.ARGOSY)
     else:
         values = [_value(query_parser, each) for each in _row_items(row)]
     if len(values) != len(columns):

@@ -1,19 +1,17 @@
 """Conversion of expressions from sqlglot to the AST."""
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, PARAMETERS_MAX
+from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, PARAMETERS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.exact import from_literal
 from argosy.sql.parser import ast, calls
-from argosy.sql.parser.calls import OPERATOR_NAMES
 from argosy.sql.parser.conversion import (
     check_args,
     check_schema,
@@ -24,6 +22,8 @@ from argosy.sql.parser.conversion import (
     parse_table_name,
     unsupported,
 )
+from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
+from argosy.sql.parser.query.lowering import OPERATOR_NAMES, filtered
 
 __all__ = [
     "OPERATOR_NAMES",
@@ -49,7 +49,7 @@ BITWISE = {
 BINARY_OPERATORS = COMPARISONS | ARITHMETIC | BITWISE
 
 
-class ExpressionParser:
+class ExpressionParser(ExpressionBudget):
     """A converter for the expressions of one statement.
 
     Expressions must be converted in text order, because that order numbers the `?` parameters. `parameters` lists those
@@ -57,8 +57,8 @@ class ExpressionParser:
     """
 
     def __init__(self, parse_query: Callable[[Any], ast.Query]) -> None:
+        super().__init__()
         self._parse_query = parse_query
-        self._depth = self._max_depth = self._node_count = 0
         self.parameters: list[ast.Parameter] = []
 
     def parse_optional(self, parsed: Any | None) -> Any | None:
@@ -70,36 +70,12 @@ class ExpressionParser:
         self._depth += 1
         self._max_depth = max(self._max_depth, self._depth)
         if self._depth > EXPRESSION_DEPTH_MAX:
-            raise SqlError(
-                "54001", f"expression is nested more than {EXPRESSION_DEPTH_MAX} levels deep", location_of(parsed)
-            )
+            raise expression_too_deep(location_of(parsed))
         self._count_nodes(1)
         try:
             return self._parse_node(parsed)
         finally:
             self._depth -= 1
-
-    @contextmanager
-    def measure(self) -> Iterator[Callable[[], tuple[int, int]]]:
-        """Yield a function that returns the node count and depth of the expressions converted inside the context."""
-        before, deepest, self._max_depth = self._node_count, self._max_depth, self._depth
-        yield lambda: (self._node_count - before, self._max_depth - self._depth)
-        self._max_depth = max(deepest, self._max_depth)
-
-    def count_reuse(self, size: tuple[int, int], location: int) -> None:
-        """Count another use of expressions whose `size` came from `measure`. Raises 54001 if that exceeds a limit."""
-        nodes, depth = size
-        self._count_nodes(nodes)
-        if self._depth + depth > EXPRESSION_DEPTH_MAX:
-            raise SqlError("54001", f"expression is nested more than {EXPRESSION_DEPTH_MAX} levels deep", location)
-        self._max_depth = max(self._max_depth, self._depth + depth)
-
-    def _count_nodes(self, nodes: int) -> None:
-        self._node_count += nodes
-        if self._node_count > EXPRESSION_NODES_MAX:
-            raise SqlError(
-                "54001", f"statement has more than {EXPRESSION_NODES_MAX} expressions, counting each repetition"
-            )
 
     def _parse_repeated(self, parsed: Any, times: int) -> Any:
         """Convert an expression that appears `times` times in the AST, and count every copy.
@@ -274,18 +250,11 @@ class ExpressionParser:
         return ast.Call("case", tuple(parts), location_of(parsed))
 
     def _filter(self, parsed: Any) -> ast.Call:
-        """Rewrite `f(x) FILTER (WHERE c)` as `f(CASE WHEN c THEN x END)`, since aggregates ignore NULL."""
         call = self.parse(parsed.this)
         if not isinstance(call, ast.Call) or call.name not in AGGREGATES or not call.arguments:
             raise SqlError("42601", "FILTER is only allowed after an aggregate function", location_of(parsed))
         check_args(parsed.expression, "FILTER", "this")
-        first, *rest = call.arguments
-        value = (
-            ast.Constant(1, Type.INTEGER, call.location) if isinstance(first, ast.Star) and not first.table else first
-        )
-        condition = self.parse(parsed.expression.this)
-        filtered = ast.Call("case", (condition, value, ast.Constant(None, Type.NULL)), call.location)
-        return replace(call, arguments=(filtered, *rest))
+        return filtered(call, self.parse(parsed.expression.this))
 
     def _extract(self, parsed: Any) -> ast.Call:
         name = ast.Constant(str(parsed.this.name).lower(), Type.TEXT, location_of(parsed))

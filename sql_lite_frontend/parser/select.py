@@ -5,11 +5,11 @@ A WITH query is inlined at each use, and each use counts towards the statement's
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX, QUERY_DEPTH_MAX
+from argosy.sql.base.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.expression import (
@@ -21,42 +21,19 @@ from argosy.sql.parser.expression import (
     parse_table_name,
     unsupported,
 )
+from argosy.sql.parser.query.budget import QueryBudget
 from argosy.sql.parser.query.expressions import QueryExpressionParser
-from argosy.sql.parser.query.recursion import recursive_query
 
 SET_OPERATORS: dict[type, str] = {exp.Union: "union", exp.Intersect: "intersect", exp.Except: "except"}
 TRAILING_CLAUSES = ("order", "limit", "offset")
 
 
-@dataclass(frozen=True, slots=True)
-class Cte:
-    """A WITH query and the cost of one use of it: its query count, query depth and expression size.
-
-    `level` is the number of expression subqueries around its definition.
-    """
-
-    query: ast.Query
-    columns: tuple[str, ...]
-    query_count: int
-    depth: int
-    expression_size: tuple[int, int]
-    level: int
-
-
-@dataclass(slots=True)
-class RecursiveName:
-    """The name of a query of WITH RECURSIVE inside its own definition."""
-
-    uses: int = 0
-
-
-class QueryParser:
+class QueryParser(QueryBudget):
     """A converter for the queries of one statement. `expressions` converts the expressions in them."""
 
     def __init__(self) -> None:
         self.expressions = QueryExpressionParser(self._parse_subquery)
-        self._ctes: dict[str, Cte | RecursiveName] = {}
-        self._count = self._depth = self._max_depth = self._level = 0
+        super().__init__(self.expressions)
 
     # -- queries ------------------------------------------------------------------------------------------------------
 
@@ -76,17 +53,6 @@ class QueryParser:
             return self.parse(parsed)
         finally:
             self._level -= 1
-
-    def _count_queries(self, count: int, depth: int, location: int) -> None:
-        """Count `count` more queries, nested `depth` deep. Raises 54000 or 54001 if that exceeds a limit."""
-        self._count += count
-        if self._count > QUERIES_MAX:
-            raise SqlError(
-                "54000", f"statement has more than {QUERIES_MAX} queries, counting each use of a WITH query", location
-            )
-        if self._depth + depth > QUERY_DEPTH_MAX:
-            raise SqlError("54001", f"queries are nested more than {QUERY_DEPTH_MAX} levels deep", location)
-        self._max_depth = max(self._max_depth, self._depth + depth)
 
     def _parse_node(self, parsed: Any) -> ast.Query:
         match parsed:
@@ -169,36 +135,18 @@ class QueryParser:
                 if name in names:
                     raise SqlError("42701", f"WITH query name {name} is used more than once", location_of(each))
                 names.add(name)
-                if with_clause.args.get("recursive"):
-                    self._ctes[name] = RecursiveName()
-                self._ctes[name] = self._define_cte(
-                    each, self._ctes[name] if with_clause.args.get("recursive") else None
-                )
+                self._parse_cte(each, bool(with_clause.args.get("recursive")))
         try:
             yield
         finally:
             self._ctes = outer_ctes
 
-    def _define_cte(self, parsed: Any, own_name: object) -> Cte:
+    def _parse_cte(self, parsed: Any, recursive: bool) -> None:
         check_args(parsed, "WITH", "this", "alias", "materialized")
         if not isinstance(parsed.this, exp.Query | exp.Values):
             raise unsupported(parsed, f"{node_name(parsed.this)} in WITH")
         name, columns = _parse_alias(parsed)
-        before, max_depth = self._count, self._max_depth
-        self._max_depth = self._depth
-        with self.expressions.measure() as size:
-            query = self.parse(parsed.this)
-            cost = size()
-        depth, self._max_depth = self._max_depth - self._depth, max(max_depth, self._max_depth)
-        count, self._count = self._count - before, before  # A WITH query counts only where it is used.
-        if isinstance(own_name, RecursiveName) and own_name.uses:
-            query = recursive_query(name, columns, query, own_name.uses, location_of(parsed))
-        return Cte(query, columns, count, depth, cost, self._level)
-
-    def _expand_cte(self, cte: Cte, alias: str, location: int) -> ast.DerivedTable:
-        self._count_queries(cte.query_count, cte.depth, location)
-        self.expressions.count_reuse(cte.expression_size, location)
-        return ast.DerivedTable(cte.query, alias, cte.columns, True, location, self._level - cte.level)
+        self._define_cte(name, columns, partial(self.parse, parsed.this), recursive, location_of(parsed))
 
     # -- SELECT -------------------------------------------------------------------------------------------------------
 
@@ -260,13 +208,7 @@ class QueryParser:
         if columns:
             parsed.args["alias"].set("columns", None)
         table = parse_table_name(parsed)
-        item: ast.FromItem = table
-        cte = None if parsed.args.get("db") else self._ctes.get(table.name)
-        if isinstance(cte, RecursiveName):
-            cte.uses += 1
-            item = ast.WorkTable(table.name, table.alias, table.location)
-        elif cte is not None:
-            item = self._expand_cte(cte, table.alias, table.location)
+        item = table if parsed.args.get("db") else self._resolve_cte(table)
         return ast.JoinedTable(item, (), table.alias, columns, table.location) if columns else item
 
     def _table_function(self, parsed: Any) -> ast.TableFunction:

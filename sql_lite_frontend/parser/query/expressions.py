@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import ROW_VALUES_MAX
 from argosy.sql.parser import ast
@@ -13,11 +14,11 @@ from argosy.sql.parser.expression import (
     parse_identifier,
     unsupported,
 )
+from argosy.sql.parser.query.lowering import quantified, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
 COMPARISONS = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
 ROW_COMPARISONS = COMPARISONS | dict.fromkeys((exp.NullSafeEQ, exp.NullSafeNEQ), "distinct_from")
-NEGATED = {"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 DIRECTIONS = {"PRECEDING": -1, "FOLLOWING": 1}
 
 
@@ -56,9 +57,7 @@ class QueryExpressionParser(ExpressionParser):
                 self._parse_repeated(each, copies) for each in (parsed.expressions if _width(parsed) else (parsed,))
             )
         query = self._parse_repeated(parsed, copies * width).query
-        return tuple(
-            ast.Subquery("scalar", query, None, location_of(parsed), column=(each, width)) for each in range(width)
-        )
+        return subquery_columns(query, width, location_of(parsed), Dialect.ARGOSY)
 
     def _row_in(self, parsed: Any) -> Any:
         check_args(parsed, "IN", "this", "expressions", "query")
@@ -80,15 +79,10 @@ class QueryExpressionParser(ExpressionParser):
         return ast.Call("and", (low, high), location)
 
     def _quantified(self, parsed: Any, is_all: bool, query: Any) -> Any:
-        """Convert a comparison with ANY or ALL. `x < ALL (q)` is `NOT x >= ANY (q)`, and `= ANY` is IN."""
-        operator, width = COMPARISONS[type(parsed)], _width(parsed.this)
-        operator = NEGATED[operator] if is_all else operator
-        if width and operator != "=":
-            raise unsupported(parsed, "a row value with ANY or ALL, other than = ANY and <> ALL,")
+        width = _width(parsed.this)
         test = self._row(parsed.this, width, 1) if width else self.parse(parsed.this)
-        kind = "in" if operator == "=" else "any"
-        comparison = ast.Subquery(kind, self._parse_query(query), test, location_of(parsed), operator)
-        return _negated(comparison) if is_all else comparison
+        operator, location = COMPARISONS[type(parsed)], location_of(parsed)
+        return quantified(operator, is_all, test, self._parse_query(query), location, Dialect.ARGOSY)
 
     # -- windows ------------------------------------------------------------------------------------------------------
 

@@ -29,7 +29,9 @@ def recursive_query(name: str, columns: tuple[str, ...], body: ast.Query, uses: 
     anchors = body.operands[:first]
     anchor = anchors[0] if first == 1 else replace(body, operands=anchors, limit=None, offset=None)
     steps = body.operands[first:]
-    return ast.RecursiveQuery(name, columns, anchor, steps, body.all, (), body.limit, body.offset, location)
+    return ast.RecursiveQuery(
+        name, columns, anchor, steps, body.all, (), body.limit, body.offset, location, body.dialect
+    )
 
 
 def _direct_uses(node: Any, name: str) -> int:

@@ -9,7 +9,7 @@ calls.py        function calls, casts, types and collations
 conversion.py   positions, names and the rejection of unsupported arguments
 dialect/        extensions of sqlglot's tokenizer and grammar
 ddl.py          the expressions that the catalog stores
-stored.py       the stored form of PostgreSQL's expressions and queries; postgres_tokens.py finds their ends
+stored.py       the stored form of PostgreSQL's expressions and queries
 tokens.py       a cursor over tokens, for the statements that sqlglot misreads or does not know
 utility/        the parsers of those statements
 schema/         ALTER, DROP, TRUNCATE, SHOW, indexes, views and comments

@@ -27,10 +27,10 @@ def postgres_source(text: str) -> str | None:
 def parse_postgres_source(source: str, is_query: bool) -> Any:
     """Return the AST of a PostgreSQL expression or query. Its locations are offsets in `source`."""
     try:
-        from argosy.sql.parser.postgres.schema.source import parse_stored_source
+        from argosy.sql.parser.postgres.script import parse_expression, parse_query
     except ModuleNotFoundError as error:
         if error.name != "pgparse":
             raise
         message = "the statement uses a default, constraint, index or view that is written in PostgreSQL's dialect"
         raise SqlError("0A000", message, hint="install Argosy with its `postgres` extra") from None
-    return parse_stored_source(source, is_query)
+    return parse_query(source) if is_query else parse_expression(source)

@@ -58,10 +58,8 @@ def execute_utility(
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
     if context.is_postgres or needs_postgres_version(parsed.statement):
         yield from _require_postgres_version(engine)
-    if (
-        not context.is_postgres
-        and (text := (yield from respelled_text(context, parsed.statement, parsed.text))) != parsed.text
-    ):
+    text = parsed.text if context.is_postgres else (yield from respelled_text(context, parsed.statement, parsed.text))
+    if text != parsed.text:
         parsed = engine.parse(text)
     return Result((), (yield from change_schema(parsed, params, context)))
 

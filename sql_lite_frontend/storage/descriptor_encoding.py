@@ -45,9 +45,8 @@ def decode_table(stored: bytes) -> Table:
 
 def encode_descriptor(descriptor: Table | View | Sequence) -> bytes:
     """Encode a descriptor in format 4 or 5."""
-    return encode_plain(
-        (POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT, _to_plain(descriptor))
-    )
+    version = POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT
+    return encode_plain((version, _to_plain(descriptor)))
 
 
 def decode_descriptor(kind: type[T], stored: bytes) -> T:

@@ -10,5 +10,6 @@ queries.py       SELECT, VALUES, set operations and WITH
 from_clause.py   tables, subqueries, functions and joins in FROM
 output_names.py  the names of result columns
 dml.py           INSERT, UPDATE and DELETE
+schema/          schema changes
 session.py       transaction control, settings, cursors, PREPARE, EXPLAIN, COPY and maintenance
 """

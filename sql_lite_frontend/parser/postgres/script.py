@@ -10,6 +10,9 @@ from argosy.sql.parser.postgres import dml, session
 from argosy.sql.parser.postgres.library import parse_tree
 from argosy.sql.parser.postgres.nodes import Node, unsupported, unwrap
 from argosy.sql.parser.postgres.scanner import scan, too_deep
+from argosy.sql.parser.postgres.schema.source import require_no_parameters, require_storable
+from argosy.sql.parser.postgres.schema.statements import SCHEMA_STATEMENTS
+from argosy.sql.parser.postgres.schema.tables import select_into
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.utility.postgres_ast import Refused
 
@@ -68,7 +71,11 @@ def _translate(node: Node, text: str, start: int, offset: int) -> PostgresStatem
 
 
 def _statement(translator: Translator, node: Node) -> tuple[Any, str]:
-    kind, _ = unwrap(node)
+    kind, fields = unwrap(node)
+    if "intoClause" in fields:
+        return select_into(translator, fields)
+    if kind in SCHEMA_STATEMENTS:
+        return SCHEMA_STATEMENTS[kind](translator, fields)
     if kind in _RULES:
         translated: tuple[Any, str] = translator.apply(_RULES, node)
         return translated
@@ -81,7 +88,9 @@ def _statement(translator: Translator, node: Node) -> tuple[Any, str]:
 
 def parse_query(text: str) -> ast.Query:
     """Parse the text of a stored query. Raises SqlError."""
-    return Translator(text).query(_only_statement(text))
+    tree = _only_statement(text)
+    require_no_parameters(tree, "a view", -1)
+    return Translator(text).query(tree)
 
 
 def parse_expression(text: str) -> Any:
@@ -90,6 +99,7 @@ def parse_expression(text: str) -> Any:
     fields = _only_statement(prefix + text)["SelectStmt"]
     if fields.keys() != {"targetList", "limitOption", "op"} or len(fields["targetList"]) != 1:
         raise SqlError("42601", "expected one expression")
+    require_storable(fields, "a stored expression", -1)
     return Translator(text, len(prefix)).expression(fields["targetList"][0]["ResTarget"]["val"])
 
 

@@ -58,9 +58,8 @@ def _is_widening(old: Column, new: Column) -> bool:
     if old.type is not new.type or (new.digits and not (old.scale == new.scale and 0 < old.digits <= new.digits)):
         return False
     (old_name, old_size), (new_name, new_size) = split_declared(old.declared), split_declared(new.declared)
-    return not new_name or (
-        old_name == new_name and (new_size is None or (old_size is not None and old_size <= new_size))
-    )
+    is_as_long = new_size is None or (old_size is not None and old_size <= new_size)
+    return not new_name or (old_name == new_name and is_as_long)
 
 
 def _keeps_values(action: SetType) -> bool:

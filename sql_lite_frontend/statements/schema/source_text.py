@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
-from argosy.sql.parser.postgres_tokens import Token, scan
+from argosy.sql.parser.postgres.schema.tokens import Token, tokens_of
 from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
@@ -16,7 +16,7 @@ Edit = tuple[int, int, str]  # the start and the end of a part of the text, and 
 def _tokens(text: str) -> list[Token]:
     """Return the tokens of a stored text. Like the locations in its AST, they refer to any PostgreSQL text inside."""
     if (source := postgres_source(text)) is not None:
-        return scan(source)
+        return tokens_of(source)
     return [Token(each.start, each.end + 1, text[each.start : each.end + 1].lower(), 0) for each in tokenize(text)]
 
 

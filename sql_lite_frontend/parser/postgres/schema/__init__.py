@@ -1,0 +1,11 @@
+"""Translation of PostgreSQL's schema changes. An option is skipped only if it cannot change a result.
+
+statements.py   the table of statements, and the short ones
+tables.py       CREATE TABLE, and the columns and constraints that ALTER TABLE shares with it
+alterations.py  ALTER TABLE and RENAME
+indexes.py      CREATE INDEX
+sequences.py    sequences and their options
+source.py       the text of the expressions and queries that the catalog stores
+tokens.py       where that text ends
+names.py        names of objects
+"""

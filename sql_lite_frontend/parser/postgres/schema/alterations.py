@@ -1,0 +1,110 @@
+"""Translation of ALTER TABLE, ALTER VIEW and ALTER INDEX, including RENAME."""
+
+import re
+from typing import Any
+
+from argosy.sql.parser import ast
+from argosy.sql.parser.postgres.nodes import Node, unsupported
+from argosy.sql.parser.postgres.schema import source
+from argosy.sql.parser.postgres.schema.names import object_kind, relation
+from argosy.sql.parser.postgres.schema.sequences import sequence_options
+from argosy.sql.parser.postgres.schema.tables import IDENTITY_KINDS, TableElements, typed_column
+from argosy.sql.parser.postgres.schema.tokens import Tokens, after, items, tokens_of
+from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.schema import changes
+
+# These concern PostgreSQL's owners, physical layout and statistics, or turn off what Argosy does not have.
+NO_EFFECT = frozenset(
+    f"AT_{each}"
+    for each in (
+        *("ChangeOwner", "ClusterOn", "DropCluster", "SetLogged", "SetUnLogged", "DropOids", "SetTableSpace"),
+        *("SetRelOptions", "ResetRelOptions", "SetStatistics", "SetOptions", "ResetOptions", "SetStorage"),
+        *("SetCompression", "ReplicaIdentity", "DisableRowSecurity", "NoForceRowSecurity"),
+        *("EnableTrigAll", "EnableTrigUser", "DisableTrigUser"),
+    )
+)
+HINTS = {"AT_DisableTrigAll": "to skip the checks of foreign keys, use SET session_replication_role = replica"}
+
+
+def alter_table(translator: Translator, node: Node) -> tuple[Any, str]:
+    """Translate an ALTER statement with a list of actions."""
+    kind, target = object_kind(node["objtype"]), relation(translator, node["relation"])
+    tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if kind not in ("table", "view", "index", "sequence"):
+        raise unsupported(tag, target.location)
+    actions = []
+    lists = items(tokens_of(translator.text, target.location))
+    for command, tokens in zip((each["AlterTableCmd"] for each in node["cmds"]), lists, strict=True):
+        if command["subtype"] not in NO_EFFECT:
+            if kind != "table":
+                raise _unsupported_action(tag, command, tokens)
+            actions.append(_action(translator, target, command, tokens))
+    if kind == "sequence":
+        return ast.AlterSequence(target, (), if_exists), tag
+    return changes.Alter(kind, target, tuple(actions), if_exists), tag
+
+
+def _unsupported_action(tag: str, command: Node, tokens: Tokens) -> Exception:
+    words = " ".join(re.findall("[A-Z][a-z]+", command["subtype"])).replace("Trig", "Trigger").upper()
+    return unsupported(f"{tag} … {words}", tokens[0].start, HINTS.get(command["subtype"], ""))
+
+
+def _action(translator: Translator, table: ast.TableName, command: Node, tokens: Tokens) -> Any:
+    subtype, definition, if_exists = command["subtype"], command.get("def", {}), command.get("missing_ok", False)
+    member = ast.Column("", command.get("name", ""), tokens[0].start)
+    match subtype:
+        case "AT_AddColumn" | "AT_AddConstraint":
+            elements = TableElements(translator)
+            elements.add(definition, tokens)
+            not_valid = definition.get("Constraint", {}).get("skip_validation", False)
+            return changes.Add(elements.definition(table), if_exists, not_valid)
+        case "AT_DropColumn" | "AT_DropConstraint":
+            kind = subtype.removeprefix("AT_Drop").lower()
+            return changes.DropMember(kind, member, if_exists, command["behavior"] == "DROP_CASCADE")
+        case "AT_ValidateConstraint":
+            return changes.Validate(member)
+        case "AT_ColumnDefault" if definition:
+            own = after(tokens, "set", "default")
+            return changes.SetDefault(member, source.stored_expression(translator, definition, own, "a default"))
+        case "AT_ColumnDefault":
+            return changes.SetDefault(member, None)
+        case "AT_SetNotNull" | "AT_DropNotNull":
+            return changes.SetNotNull(member, subtype == "AT_SetNotNull")
+        case "AT_AlterColumnType":
+            column = definition["ColumnDef"]
+            using = None
+            if "raw_default" in column:
+                own = after(tokens, "using")
+                using = source.stored_expression(translator, column["raw_default"], own, "USING").node
+            return changes.SetType(member, typed_column(translator, member.name, column), using)
+        case "AT_AddIdentity":
+            identity = definition["Constraint"]
+            options = sequence_options(translator, identity.get("options", []))
+            return changes.SetIdentity(member, "add", IDENTITY_KINDS[identity["generated_when"]], options)
+        case "AT_SetIdentity":
+            return _set_identity(translator, member, definition["List"]["items"])
+        case "AT_DropIdentity":
+            return changes.SetIdentity(member, "drop", if_exists=if_exists)
+    raise _unsupported_action("ALTER TABLE", command, tokens)
+
+
+def _set_identity(translator: Translator, column: ast.Column, nodes: list[Node]) -> changes.SetIdentity:
+    kinds = [each for each in nodes if each["DefElem"]["defname"] == "generated"]
+    kind = IDENTITY_KINDS[chr(kinds[-1]["DefElem"]["arg"]["Integer"]["ival"])] if kinds else ""
+    options = sequence_options(translator, [each for each in nodes if each not in kinds])
+    return changes.SetIdentity(column, "set", kind, options)
+
+
+def rename(translator: Translator, node: Node) -> tuple[Any, str]:
+    """Translate ALTER ... RENAME."""
+    renamed = object_kind(node["renameType"])
+    kind = {"column": object_kind(node["relationType"]), "constraint": "table"}.get(renamed, renamed)
+    tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if kind not in ("table", "view", "index", "sequence"):
+        raise unsupported(f"{tag} … RENAME")
+    target = relation(translator, node["relation"])
+    if kind == "sequence":
+        return ast.AlterSequence(target, (("name", node["newname"]),), if_exists), tag
+    member = ast.Column("", node["subname"], target.location) if "subname" in node else None
+    action = changes.Rename(renamed, member, ast.Column("", node["newname"], target.location))
+    return changes.Alter(kind, target, (action,), if_exists), tag

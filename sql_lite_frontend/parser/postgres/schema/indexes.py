@@ -1,0 +1,67 @@
+"""Translation of CREATE INDEX."""
+
+from typing import Any
+
+from argosy.sql.parser import ast
+from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
+from argosy.sql.parser.postgres.schema import source
+from argosy.sql.parser.postgres.schema.names import relation
+from argosy.sql.parser.postgres.schema.tokens import Tokens, after, items, tokens_of
+from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.query.lowering import check_collation
+from argosy.sql.parser.schema.changes import CreateIndex, IndexKey
+
+ACCESS_METHODS = ("btree", "hash")  # An ordered index answers every query that a hash index does.
+# These operator classes order values as Argosy does anyway. Text always sorts by code point.
+OPERATOR_CLASSES = frozenset(
+    f"{each}_ops"
+    for each in (
+        *("text_pattern", "varchar_pattern", "bpchar_pattern", "text", "varchar", "bpchar", "bytea", "bool", "uuid"),
+        *("int2", "int4", "int8", "float4", "float8", "numeric", "date", "time", "timestamp", "timestamptz"),
+    )
+)
+
+
+def create_index(translator: Translator, node: Node) -> tuple[Any, str]:
+    """Translate CREATE INDEX. Outside a transaction, every index is built online, with or without CONCURRENTLY."""
+    table = relation(translator, node["relation"])
+    location = table.location
+    if node["accessMethod"] not in ACCESS_METHODS:
+        raise unsupported(f"an index USING {node['accessMethod']}", location, "use a B-tree index, or none")
+    if node.get("nulls_not_distinct"):
+        raise unsupported("NULLS NOT DISTINCT", location, "index coalesce(column, value) instead")
+    tokens = tokens_of(translator.text, location)
+    lists = items(after(tokens, "("))
+    keys = tuple(_key(translator, each["IndexElem"], own) for each, own in zip(node["indexParams"], lists, strict=True))
+    included = [each["IndexElem"] for each in node.get("indexIncludingParams", [])]
+    if any("name" not in each for each in included):
+        raise unsupported("an expression in INCLUDE", location)
+    predicate = None
+    if "whereClause" in node:
+        predicate = source.stored_expression(translator, node["whereClause"], after(tokens, "where"), "an index")
+    statement = CreateIndex(
+        node.get("idxname", ""),
+        table,
+        keys,
+        node.get("unique", False),
+        node.get("if_not_exists", False),
+        tuple(ast.Column("", each["name"], location) for each in included),
+        predicate,
+        location,
+    )
+    return statement, "CREATE INDEX"
+
+
+def _key(translator: Translator, node: Node, tokens: Tokens) -> IndexKey:
+    location, descending = tokens[0].start, node["ordering"] == "SORTBY_DESC"
+    if "collation" in node:
+        check_collation(strings(node["collation"])[-1], location)
+    if "opclass" in node and (name := strings(node["opclass"])[-1]) not in OPERATOR_CLASSES:
+        raise unsupported(f'operator class "{name}"', location)
+    if "name" in node:
+        return IndexKey(ast.Column("", node["name"], location), descending)
+    # The expression is a function call, or is in parentheses.
+    closing = next((at for at, each in enumerate(tokens) if each.word == ")" and each.depth == tokens[0].depth), 0)
+    own = tokens[1:closing] if tokens[0].word == "(" else tokens[: closing + 1]
+    value = source.stored_expression(translator, node["expr"], own, "an index")
+    return IndexKey(value.node if isinstance(value.node, ast.Column) else value, descending)

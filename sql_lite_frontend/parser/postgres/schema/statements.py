@@ -1,0 +1,93 @@
+"""The table of PostgreSQL's schema changes, and the translation of the short ones."""
+
+from collections.abc import Callable
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.parser import ast
+from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
+from argosy.sql.parser.postgres.schema import source
+from argosy.sql.parser.postgres.schema.alterations import alter_table, rename
+from argosy.sql.parser.postgres.schema.indexes import create_index
+from argosy.sql.parser.postgres.schema.names import columns, dotted_relation, object_kind, relation
+from argosy.sql.parser.postgres.schema.sequences import alter_sequence, create_sequence
+from argosy.sql.parser.postgres.schema.tables import create_table, create_table_as
+from argosy.sql.parser.postgres.schema.tokens import after, tokens_of
+from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.schema import changes
+
+# No such object can be created, so DROP ... IF EXISTS has nothing to do.
+ABSENT_KINDS = ("materialized view", "foreign table", "trigger", "rule", "policy", "function", "procedure", "domain")
+
+
+def _create_view(translator: Translator, node: Node) -> tuple[Any, str]:
+    view = relation(translator, node["view"])
+    if node["withCheckOption"] != "NO_CHECK_OPTION":
+        raise unsupported("WITH CHECK OPTION", view.location)
+    if "options" in node:
+        raise unsupported(f"the view option {node['options'][0]['DefElem']['defname']}", view.location)
+    source.require_no_parameters(node["query"], "a view", view.location)
+    tokens = tokens_of(translator.text, view.location)
+    if translator.text[: view.location].lower().split()[-2:] == ["recursive", "view"]:
+        raise unsupported("CREATE RECURSIVE VIEW", view.location, "write CREATE VIEW … AS WITH RECURSIVE …")
+    names, text = columns(node.get("aliases", []), view.location), after(tokens, "as")
+    query = translator.query(node["query"])
+    return changes.CreateView(
+        view, names, query, source.stored_text(translator, text), "replace" in node
+    ), "CREATE VIEW"
+
+
+def _drop(translator: Translator, node: Node) -> tuple[Any, str]:
+    kind, if_exists = object_kind(node["removeType"]), node.get("missing_ok", False)
+    tag, cascade = f"DROP {kind.upper()}", node["behavior"] == "DROP_CASCADE"
+    if kind in ABSENT_KINDS and if_exists:
+        return changes.NoChange(f"{kind} does not exist, skipping"), tag
+    if kind not in ("table", "view", "index", "sequence"):
+        raise unsupported(tag)
+    names = tuple(dotted_relation(translator, strings(each["List"]["items"])) for each in node["objects"])
+    if kind == "sequence":
+        return ast.DropSequence(names, if_exists, cascade), tag
+    return changes.Drop(kind, names, if_exists, cascade), tag
+
+
+def _truncate(translator: Translator, node: Node) -> tuple[Any, str]:
+    tables = tuple(relation(translator, each["RangeVar"]) for each in node["relations"])
+    return changes.Truncate(tables, "restart_seqs" in node, node["behavior"] == "DROP_CASCADE"), "TRUNCATE TABLE"
+
+
+def _comment(translator: Translator, node: Node) -> tuple[Any, str]:
+    kind = object_kind(node["objtype"])
+    if kind not in ("table", "view", "index", "sequence", "column", "constraint"):
+        raise unsupported(f"COMMENT ON {kind.upper()}")
+    parts = list(strings(node["object"]["List"]["items"]))
+    member = ast.Column("", parts.pop()) if kind in ("column", "constraint") else None
+    if not parts:
+        raise SqlError("42601", "column name must be qualified")
+    text = ast.Constant(node.get("comment", ""), Type.TEXT)
+    return changes.Comment(kind, dotted_relation(translator, parts), member, text), "COMMENT"
+
+
+def _create_schema(_: Translator, node: Node) -> tuple[Any, str]:
+    if node.get("schemaname") != "public":
+        raise unsupported("CREATE SCHEMA", hint="there is one schema, public; give the tables' names a prefix")
+    if not node.get("if_not_exists"):
+        raise SqlError("42P06", 'schema "public" already exists')
+    return changes.NoChange('schema "public" already exists, skipping'), "CREATE SCHEMA"
+
+
+# Maps the parser's name for a statement to the function that returns its AST and its command tag.
+SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], tuple[Any, str]]] = {
+    "AlterSeqStmt": alter_sequence,
+    "AlterTableStmt": alter_table,
+    "CommentStmt": _comment,
+    "CreateSchemaStmt": _create_schema,
+    "CreateSeqStmt": create_sequence,
+    "CreateStmt": create_table,
+    "CreateTableAsStmt": create_table_as,
+    "DropStmt": _drop,
+    "IndexStmt": create_index,
+    "RenameStmt": rename,
+    "TruncateStmt": _truncate,
+    "ViewStmt": _create_view,
+}

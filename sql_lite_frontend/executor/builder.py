@@ -6,7 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import TypeInfo, TypesWithArrays
+from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.join import build_join
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
@@ -37,7 +37,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.dml import DmlPlanner
 from argosy.sql.planner.query.outputs import with_client_types
 from argosy.sql.planner.select import plan_query
-from argosy.sql.planner.subquery import PlanContext, Tables
+from argosy.sql.planner.subquery import PlanContext, QueryPlan, Tables
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.txn.client.transaction import KvTransaction
 
@@ -110,11 +110,12 @@ def prepare(
     table_sizes: Mapping[bytes, int] | None = None,
 ) -> plan.PreparedPlan:
     """Plan and optimize a query, INSERT, UPDATE or DELETE for the known sizes of tables. Raises SqlError."""
+    if any(each.type is Type.UNKNOWN for each in param_types):
+        inferred = list(param_types)  # This plan is discarded, because it may have used a parameter before its type.
+        _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query))
+        param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
     context = PlanContext(tables, param_types, param_positions, plan_query)
-    if isinstance(statement, ast.Query):
-        query_plan = with_client_types(plan_query(context, statement, None))
-    else:
-        query_plan = DmlPlanner(context).build(statement)
+    query_plan = _plan_statement(statement, context)
     table_rows = TableRows(table_sizes or {})
     root = optimize(query_plan.root, table_rows)
     init_plans = tuple(replace(each, query=optimize(each.query, table_rows)) for each in context.init_plans)
@@ -127,7 +128,14 @@ def prepare(
         environment,
         tuple(table_rows.used.values()),
         context.uses_session,
+        param_types=tuple(param_types),
     )
+
+
+def _plan_statement(statement: Any, context: PlanContext) -> QueryPlan:
+    if isinstance(statement, ast.Query):
+        return with_client_types(plan_query(context, statement, None))
+    return DmlPlanner(context).build(statement)
 
 
 Instrumenter = Callable[[Any, OperatorFactory], OperatorFactory]

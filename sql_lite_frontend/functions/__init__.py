@@ -3,6 +3,7 @@
 signature.py      the signature of a scalar function
 scalar.py         the basic scalar functions, and the table of all of them
 library/          further scalar functions and operators, by topic
+postgres/         the functions, operators and casts of PostgreSQL's dialect
 arrays/           the functions on arrays, and those that return rows
 arithmetic.py     range-checked arithmetic
 exact.py          decimal arithmetic for literals such as 0.07

@@ -6,6 +6,7 @@ binder.py              name resolution and type checking of expressions
 binding/               the type rules of casts, operators and functions
 select.py              SELECT, VALUES and set operations
 subquery.py            subqueries in expressions, and the planning context
+postgres/              the type rules of PostgreSQL's dialect
 sets/                  set-returning functions and LATERAL
 dml.py                 INSERT, UPDATE and DELETE
 insert_rows.py         the complete rows of an INSERT

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
@@ -25,6 +26,7 @@ from argosy.sql.planner.binding.coercion import (
     unify_types,
 )
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
+from argosy.sql.planner.binding.site import Site, postgres_rules
 
 __all__ = [
     "SPECIAL_FORMS",
@@ -149,7 +151,7 @@ class Binder:
             return expression
         match node:
             case ast.Constant(value, sql_type):
-                return Constant(value, sql_type)
+                return Constant(value, sql_type, node.declared)
             case ast.Column("", name) if name in CLOCK_KEYWORDS:
                 return self.scope.try_resolve(node) or self._bind_call(ast.Call(name, (), node.location))
             case ast.Column():
@@ -159,7 +161,10 @@ class Binder:
                 return field
             case ast.Parameter(name):
                 position = self._param_positions[name] if isinstance(name, str) else name
-                return bind_parameter(position, self._param_types[position])
+                return bind_parameter(position, self._param_types)
+            case ast.Cast() if node.dialect is Dialect.POSTGRES:
+                converted: Expression = postgres_rules().bind_cast(node, self)
+                return converted
             case ast.Cast():
                 value = self.bind(node.argument)
                 if node.type in (*TEMPORAL_TYPES, Type.TIME) and is_now(value):
@@ -197,6 +202,9 @@ class Binder:
             raise SqlError(
                 "42601", f"DISTINCT is not allowed in {node.name}, which is not an aggregate function", node.location
             )
+        if node.dialect is Dialect.POSTGRES:
+            bound: Expression = postgres_rules().bind_call(node, self)
+            return bound
         bind = self.bind_condition if node.name in ("and", "or", "not") else self.bind
         args = tuple(bind(each) for each in node.arguments)
         if node.name in SESSION_FUNCTIONS:
@@ -207,10 +215,11 @@ class Binder:
 
     def environment(self, name: str, location: int) -> Expression:
         """Return the parameter that holds the `Environment`, for the function `name`. Raises 42P17 if there is none."""
-        if self._environment is None:
-            message = f"{name} can give a different result each time, so a constraint or an index cannot use it"
-            raise SqlError("42P17", message, location, "store the value in a column, for example with DEFAULT")
-        return self._environment()
+        return self.site(name, location).environment()
+
+    def site(self, name: str, location: int) -> Site:
+        """Return the context in which PostgreSQL's rules bind a call or a conversion."""
+        return Site(name, location, self._environment)
 
     def bind_condition(self, node: Any) -> Expression:
         """Bind an expression that must be BOOLEAN."""

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation
@@ -25,6 +26,7 @@ class InsertRows:
         self._statement = statement
         self._table = table
         self._context = context
+        self._site = context.site(statement.dialect, "INSERT", statement.table.location)
         # INSERT OR IGNORE skips a row with a forbidden NULL, which is left to the executor.
         ignore = statement.alternative == "ignore"
         self._columns = [replace(each, not_null=False) if ignore else each for each in table.columns]
@@ -43,18 +45,23 @@ class InsertRows:
         if statement.query is not None:
             query, location = self._context.plan_query(self._context, statement.query, None), statement.table.location
             self._given = target_positions(statement, self._table, len(query.columns))
-            _check_width(len(query.columns), len(self._given), location)
-            row = self._full_row(dict(zip(self._given, query.root.fields, strict=True)), location)
+            self._check_width(len(query.columns), location)
+            row = self._full_row(dict(zip(self._given, query.values, strict=True)), location)
             return plan.Project(query.root, row, output_fields(row))
         self._given = target_positions(statement, self._table, len(statement.rows[0]))
         clause, rows = ClauseBinder(self._context, Scope()), []
         for cells in statement.rows:
             location = cells[0].location if cells else -1
-            _check_width(len(cells), len(self._given), location)
+            self._check_width(len(cells), location)
             pairs = zip(self._given, cells, strict=True)
             values = {position: clause.bind(cell) for position, cell in pairs if not isinstance(cell, ast.Default)}
             rows.append(self._full_row(values, location))
         return plan.Values(output_fields(rows[0]), tuple(rows))
+
+    def _check_width(self, actual: int, location: int) -> None:
+        if actual != len(self._given):
+            message = f"number of values ({actual}) does not match the number of target columns ({len(self._given)})"
+            raise SqlError("21000" if self._site is None else "42601", message, location)
 
     def _full_row(self, values: Mapping[int, Expression], location: int) -> tuple[Expression, ...]:
         return tuple(
@@ -68,13 +75,13 @@ class InsertRows:
             return self._default(position)
         if column.generated or (column.identity == "always" and not statement.overriding):
             raise generated_column_error(column, location, "or add OVERRIDING SYSTEM VALUE before the values")
-        if value.nullable and position == self._table.generated_key:
+        if value.nullable and position == self._table.generated_key and self._site is None:
             self._default(position)
             return coerce_to_column(replace(column, not_null=False), value, location)
         if value.nullable and statement.alternative == "replace" and column.not_null:
             value = coerce_to_column(replace(column, not_null=False), value, location)
             return Operation("coalesce", (value, bind_default(column, self._context)), column.type, False)
-        return coerce_to_column(column, value, location)
+        return coerce_to_column(column, value, location, self._site)
 
     def _default(self, position: int) -> Expression:
         if position not in self._defaults:
@@ -91,10 +98,12 @@ class InsertRows:
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:
-    """Return the columns that get values. Without a list, generated columns may be left out, as in SQLite."""
+    """Return the columns that get values. Without a list, SQLite may omit generated ones, PostgreSQL the last."""
     names, columns = statement.columns, table.visible_columns
     if names is None:
         return []
+    if not names and statement.dialect is Dialect.POSTGRES:
+        return range(min(width, len(columns)))
     if not names:
         stored = [position for position, each in enumerate(columns) if not each.generated]
         return stored if width == len(stored) else range(len(columns))
@@ -102,10 +111,3 @@ def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequenc
     if len(set(positions)) != len(positions):
         raise SqlError("42701", "INSERT lists a column more than once", names[0].location)
     return positions
-
-
-def _check_width(actual: int, expected: int, location: int) -> None:
-    if actual != expected:
-        raise SqlError(
-            "21000", f"number of values ({actual}) does not match the number of target columns ({expected})", location
-        )

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.planner.sets.nodes import Lateral as Lateral
@@ -462,7 +462,7 @@ class PreparedPlan:
     `init_plans` are evaluated first. `extra_params` is the number of internal parameters that follow the caller's.
     `environment` is the position of the one that holds the `Environment`, if the plan reads the clock or is random.
     `table_sizes` holds the estimated numbers of rows for which the plan was chosen. `uses_session` means that it calls
-    `nextval` or another function of the session.
+    `nextval` or another function of the session. `param_types` includes the types inferred for UNKNOWN parameters.
     """
 
     root: Any
@@ -472,6 +472,7 @@ class PreparedPlan:
     environment: int | None = None
     table_sizes: tuple[tuple[Table, int], ...] = ()
     uses_session: bool = False
+    param_types: tuple[TypeInfo, ...] = ()
 
     @property
     def is_write(self) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from argosy.sql.base.arrays import element_declared
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
@@ -20,6 +21,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
 from argosy.sql.planner.binding.coercion import coerce_operands
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.storage.catalog import Table
 
 Tables = Mapping[str, Table | None]
@@ -27,10 +29,20 @@ Tables = Mapping[str, Table | None]
 
 @dataclass(frozen=True, slots=True)
 class QueryPlan:
-    """A plan and the names of its result columns."""
+    """A plan and the names of its result columns.
+
+    `unknowns` holds, by position, the UNKNOWN literals and parameters that the plan returns as text. An INSERT or a set
+    operation gives them a type of its own instead.
+    """
 
     root: Any
     columns: tuple[str, ...]
+    unknowns: Mapping[int, Expression] = field(default_factory=dict)
+
+    @property
+    def values(self) -> tuple[Expression, ...]:
+        """The fields of the result, or the entries of `unknowns` in their place."""
+        return tuple(self.unknowns.get(position, each) for position, each in enumerate(self.root.fields))
 
 
 @dataclass(slots=True)
@@ -57,6 +69,10 @@ class PlanContext:
         if self.environment_parameter is None:
             self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
         return self.environment_parameter
+
+    def site(self, dialect: Dialect, name: str, location: int) -> Site | None:
+        """Return the context for PostgreSQL's conversions in a clause, or None in the other dialect."""
+        return Site(name, location, self.environment) if dialect is Dialect.POSTGRES else None
 
     def new_parameter(self, field: Field, name: str) -> Parameter:
         """Allocate an internal parameter that holds a value of `field`."""
@@ -209,7 +225,8 @@ class ClauseBinder:
         if node.kind == "array":
             return self._bind_array(root, outer_scope)
         operands = node.test if isinstance(node.test, tuple) else (node.test,)
-        tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node.location)
+        site = self._context.site(node.dialect, node.operator, node.location)
+        tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node.location, site)
         kind = "in rows" if width > 1 else node.kind
         holder = self._register_subquery(kind, root, outer_scope, Field("", Type.BOOLEAN, False))
         nullable = any(each.nullable for each in (*tests, *root.fields))
@@ -243,9 +260,11 @@ def _subquery_result(holder: Field | Parameter) -> Operation:
     return Operation("answer", (holder,), holder.type, holder.nullable, declared=holder.declared)
 
 
-def _coerce_in_operands(tests: Sequence[Expression], root: Any, location: int) -> tuple[tuple[Expression, ...], Any]:
+def _coerce_in_operands(
+    tests: Sequence[Expression], root: Any, location: int, site: Site | None
+) -> tuple[tuple[Expression, ...], Any]:
     """Coerce the left operands of IN or ANY and the subquery's columns to comparable types."""
-    pairs = (coerce_operands("IN", *pair, location) for pair in zip(tests, root.fields, strict=True))
+    pairs = (coerce_operands("IN", test, each, location, site) for test, each in zip(tests, root.fields, strict=True))
     coerced, cells = zip(*pairs, strict=True)
     if cells != root.fields:
         fields = (Field(each.name, cell.type, cell.nullable) for each, cell in zip(root.fields, cells, strict=True))

@@ -5,5 +5,6 @@ calls.py         operators and function calls
 overloads.py     the choice among the overloads of a function
 json_forms.py    JSON functions that take values of any type
 clock.py         the clock, random values and SQLite's date functions
+site.py          the context of PostgreSQL's rules, which are in sql_lite_frontend/planner/postgres/
 session.py       functions that use a sequence or the session
 """

@@ -255,12 +255,16 @@ def _in(args: tuple[Expression, ...], location: int) -> Expression:
 
 
 def _in_list(test: Expression, items: tuple[Expression, ...], location: int) -> Expression:
-    parts = [bind_comparison("=", test, each, location) for each in items]
+    return membership([bind_comparison("=", test, each, location) for each in items])
+
+
+def membership(parts: Sequence[Expression]) -> Expression:
+    """Combine the equalities of an IN list."""
     pairs = [part.arguments for part in parts if isinstance(part, Operation)]
-    if all(isinstance(right, Constant) and right.value is not None and left is pairs[0][0] for left, right in pairs):
+    if all(isinstance(right, Constant) and right.value is not None and left == pairs[0][0] for left, right in pairs):
         values = frozenset(right.value for _, right in pairs)
         constants = tuple(right for _, right in pairs)
-        return Operation("in", (pairs[0][0], *constants), Type.BOOLEAN, test.nullable, values.__contains__)
+        return Operation("in", (pairs[0][0], *constants), Type.BOOLEAN, pairs[0][0].nullable, values.__contains__)
     return Operation("or", tuple(parts), Type.BOOLEAN, any(each.nullable for each in parts))
 
 

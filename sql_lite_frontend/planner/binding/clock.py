@@ -43,7 +43,7 @@ def _reading(name: str, seconds: Callable[[Any], float], environment: Environmen
     return Operation(name, (environment(),), Type.TIMESTAMPTZ, False, read, volatile=name == "clock_timestamp")
 
 
-_now = partial(_reading, "now", attrgetter("transaction_time"))
+transaction_time = partial(_reading, "now", attrgetter("transaction_time"))
 
 
 def _clock_form(name: str, sql_type: Type, read: Callable[[EnvironmentSource], Expression]) -> EnvironmentForm:
@@ -68,7 +68,7 @@ def is_now(value: Expression) -> bool:
 
 def _moment(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
     """Bind a time value and its modifiers to a TIMESTAMP."""
-    value = _now(environment) if not args or is_now(args[0]) else to_result(args[0])
+    value = transaction_time(environment) if not args or is_now(args[0]) else to_result(args[0])
     if value.type not in (*TEMPORAL_TYPES, *NUMBER_TYPES, Type.TEXT, Type.ANY, Type.NULL):
         raise SqlError("42804", f"expected a date, a timestamp, text or a number, not {value.type}", location)
     if value.type in TEMPORAL_TYPES and len(args) < 2:
@@ -105,7 +105,9 @@ def _unixepoch(args: Arguments, environment: EnvironmentSource, location: int) -
 
 
 def _age(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
-    return bind_call("age", (cast(_now(environment), Type.DATE, location), *args) if len(args) == 1 else args, location)
+    return bind_call(
+        "age", (cast(transaction_time(environment), Type.DATE, location), *args) if len(args) == 1 else args, location
+    )
 
 
 def _random_form(name: str, types: tuple[Type, ...], sql_type: Type, function: Callable[..., Any]) -> EnvironmentForm:
@@ -120,8 +122,8 @@ def _random_form(name: str, types: tuple[Type, ...], sql_type: Type, function: C
 
 
 CLOCK_FORMS: dict[str, EnvironmentForm] = {
-    **{name: _clock_form(name, sql_type, _now) for name, sql_type in CLOCK_KEYWORDS.items()},
-    **{name: _clock_form(name, Type.TIMESTAMPTZ, _now) for name in ("now", "transaction_timestamp")},
+    **{name: _clock_form(name, sql_type, transaction_time) for name, sql_type in CLOCK_KEYWORDS.items()},
+    **{name: _clock_form(name, Type.TIMESTAMPTZ, transaction_time) for name in ("now", "transaction_timestamp")},
     **{
         name: _clock_form(name, Type.TIMESTAMPTZ, partial(_reading, name, seconds))
         for name, seconds in (

@@ -24,23 +24,28 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions import exact
 from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
+from argosy.sql.planner.binding.site import Site, UntypedParameter, postgres_rules
 
 Form = Callable[[tuple[Expression, ...], int], Expression]  # binds a call, given its arguments and its location
 # The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
 _SQLITE_TIME_SOURCES = ("now", "moment")
 
 
-def bind_parameter(position: int, info: TypeInfo) -> Expression:
+def bind_parameter(position: int, types: Sequence[TypeInfo]) -> Expression:
     """Bind a parameter. One with a time zone is a `ZonedParameter`, which is converted to a plain `datetime`."""
-    parameter = nodes.Parameter(position, info.type, info.nullable)
+    info = types[position]
+    if info.type is Type.UNKNOWN:
+        assert isinstance(types, list), "inferring a parameter's type needs a list to record it in"
+        return UntypedParameter(position, info.type, True, inferred=types)
+    parameter = nodes.Parameter(position, info.type, info.nullable, declared=info.declared)
     if info.type is Type.TIMESTAMPTZ:
-        return strict(f"to_{info.type}", (parameter,), info.type, CASTS[info.type])
+        return replace(strict(f"to_{info.type}", (parameter,), info.type, CASTS[info.type]), declared=info.declared)
     return parameter
 
 
 def require_boolean(expression: Expression, location: int) -> Expression:
     """Return `expression`, or raise 42804 if it is not BOOLEAN."""
-    if expression.type is Type.ANY:
+    if expression.type in (Type.ANY, Type.UNKNOWN):
         return cast(expression, Type.BOOLEAN, location)
     expression = adapt_literal(expression, Type.BOOLEAN) or expression
     if expression.type not in (Type.BOOLEAN, Type.NULL):
@@ -54,6 +59,8 @@ def cast(expression: Expression, sql_type: Type, location: int) -> Expression:
     """Cast `expression` to `sql_type`. Raises 42804 if there is no such cast."""
     if expression.type is sql_type:
         return expression
+    if expression.type is Type.UNKNOWN:
+        return Site("a cast", location).assign(expression, TypeInfo(sql_type))
     if sql_type is Type.NUMERIC and isinstance(expression, Operation) and expression.exact is not None:
         expression = expression.exact
     if not can_cast(expression.type, sql_type):
@@ -95,8 +102,18 @@ def fit_declared(expression: Expression, declared: str, column: str | None) -> E
     return replace(strict(name, (expression,), expression.type, fit), declared=declared)
 
 
+def unknown_as_text(expression: Expression) -> Expression:
+    """Return an UNKNOWN value as TEXT. Another use of a parameter can still decide on its type."""
+    if expression.type is not Type.UNKNOWN:
+        return expression
+    if isinstance(expression, Constant | nodes.Parameter):
+        return replace(expression, type=Type.TEXT)
+    return Operation("coalesce", (expression,), Type.TEXT, expression.nullable)
+
+
 def to_client_type(expression: Expression) -> Expression:
-    """Return the expression in a type that a column can have: EXACT_REAL becomes REAL, and ANY becomes TEXT."""
+    """Return the expression in a type that a column can have: EXACT_REAL becomes REAL, ANY and UNKNOWN become TEXT."""
+    expression = unknown_as_text(expression)
     sql_type = {Type.EXACT_REAL: Type.REAL, Type.ANY: Type.TEXT}.get(expression.type)
     return expression if sql_type is None else cast(expression, sql_type, -1)
 
@@ -131,6 +148,8 @@ def assignment_cast(expression: Expression, sql_type: Type, context: str, locati
     source_type = expression.type
     if source_type is sql_type:
         return expression
+    if source_type is Type.UNKNOWN:
+        return cast(expression, sql_type, location)
     if (adapted := adapt_literal(expression, sql_type)) is not None:
         return adapted
     if sql_type is Type.TEXT and is_sqlite_time(expression):
@@ -224,8 +243,16 @@ def strict(name: str, arguments: tuple[Expression, ...], sql_type: Type, functio
     return Operation(name, arguments, sql_type, any(each.nullable for each in arguments), function)
 
 
-def unify_types(expressions: Sequence[Expression], location: int, context: str) -> tuple[tuple[Expression, ...], Type]:
-    """Cast the expressions to their common type, and return them with that type. Raises 42804 if there is none."""
+def unify_types(
+    expressions: Sequence[Expression], location: int, context: str, site: Site | None = None
+) -> tuple[tuple[Expression, ...], Type]:
+    """Cast the expressions to their common type, and return them with that type. Raises 42804 if there is none.
+
+    With `site`, PostgreSQL's rules apply, and the results also have one declared type.
+    """
+    if site is not None or any(each.type is Type.UNKNOWN for each in expressions):
+        values, common = postgres_rules().unify(expressions, site or Site(context, location))
+        return values, common.type
     sql_type, expressions = Type.NULL, adapt_literals(expressions)
     numeric = next((each for each in expressions if each.type is Type.NUMERIC), None)
     if numeric is not None:
@@ -252,8 +279,16 @@ def bind_comparison(name: str, left: Expression, right: Expression, location: in
     return Operation(name, (left, right), Type.BOOLEAN, left.nullable or right.nullable)
 
 
-def coerce_operands(name: str, left: Expression, right: Expression, location: int) -> tuple[Expression, Expression]:
-    """Coerce both operands to comparable types. Numbers of different types compare exactly, without a cast."""
+def coerce_operands(
+    name: str, left: Expression, right: Expression, location: int, site: Site | None = None
+) -> tuple[Expression, Expression]:
+    """Coerce both operands to comparable types. Numbers of different types compare exactly, without a cast.
+
+    With `site`, PostgreSQL's rules apply.
+    """
+    if site is not None or Type.UNKNOWN in (left.type, right.type):
+        left, right = postgres_rules().comparable(left, right, site or Site(name, location))
+        return left, right
     left, right = adapt_literals((left, right))
     left, right = _meet_operand(left, right), _meet_operand(right, left)
     if left.type in NUMBER_TYPES and right.type in NUMBER_TYPES:

@@ -25,15 +25,22 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
     anchor = context.plan_query(context, query.anchor, outer_scope)
     names = apply_column_aliases(query.columns, anchor.columns, query.location)
     position = context.new_parameter(Field("", Type.NULL, False), query.name).position
-    types, init_plan_count = [each.type for each in anchor.root.fields], len(context.init_plans)
+    site = context.site(query.dialect, "UNION", query.location)
+
+    def column_types(root: Any) -> list[tuple[Type, str]]:
+        return [(each.type, each.declared if site else "") for each in root.fields]
+
+    types, init_plan_count = column_types(anchor.root), len(context.init_plans)
     for _ in range(TYPE_ROUNDS_MAX):
         del context.init_plans[init_plan_count:]
-        fields = tuple(Field(name, kind, True) for name, kind in zip(names, types, strict=True))
+        fields = tuple(
+            Field(name, kind, True, declared=declared) for name, (kind, declared) in zip(names, types, strict=True)
+        )
         context.work_tables.append(plan.WorkTable(query.name, position, fields))
         steps = [_plan_step(context, query, each, outer_scope) for each in query.steps]
         context.work_tables.pop()
-        first, *rest = unify_operands([anchor.root, *steps], "union", query.location)
-        produced = [each.type for each in balanced_union([first, *rest]).fields]
+        first, *rest = unify_operands([anchor, *steps], "union", query.location, site)
+        produced = column_types(balanced_union([first, *rest]))
         if produced == types:
             node = plan.Recursive(query.name, query.all, first, balanced_union(rest), position, fields)
             return apply_order_and_limit(context, node, names, query)
@@ -42,13 +49,15 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
     raise SqlError("42804", f"cannot determine the column types of recursive query {query.name}", query.location, hint)
 
 
-def _plan_step(context: PlanContext, query: ast.RecursiveQuery, step: ast.Query, outer_scope: OuterScope | None) -> Any:
-    root = context.plan_query(context, step, outer_scope).root
-    for node in plan.walk(root):
+def _plan_step(
+    context: PlanContext, query: ast.RecursiveQuery, step: ast.Query, outer_scope: OuterScope | None
+) -> QueryPlan:
+    planned = context.plan_query(context, step, outer_scope)
+    for node in plan.walk(planned.root):
         if isinstance(node, plan.GroupBy) and not node.keys and plan.reads_work_table(node):  # It would never end.
             message = f"the recursive part of {query.name} cannot aggregate the rows of {query.name}"
             raise SqlError("42P19", message, query.location, "aggregate in the outer query instead")
-    return root
+    return planned
 
 
 def plan_table_function(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:

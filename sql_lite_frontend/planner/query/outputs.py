@@ -17,7 +17,7 @@ from argosy.sql.planner.binder import (
     assignment_cast,
     replace_with_fields,
 )
-from argosy.sql.planner.binding.coercion import to_result
+from argosy.sql.planner.binding.coercion import to_result, unknown_as_text
 from argosy.sql.planner.subquery import ClauseBinder, QueryPlan
 
 
@@ -102,6 +102,8 @@ def finish_query(
     """
     positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
     extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
+    unknowns = {i: each for i, each in enumerate(outputs) if each.type is Type.UNKNOWN and not isinstance(each, Field)}
+    outputs = [unknown_as_text(each) for each in outputs]
     fields = [output_field(each, name) for each, name in zip(outputs, names, strict=True)]
     distinct = isinstance(query, ast.Select) and query.distinct
     if distinct and extra:  # The extra sort keys are computed from the deduplicated rows.
@@ -130,7 +132,7 @@ def finish_query(
         node = plan.Limit(node, limit, offset)
     if hidden:
         node = plan.Project(node, tuple(fields), tuple(output_field(each, each.name) for each in fields))
-    return QueryPlan(node, tuple(names))
+    return QueryPlan(node, tuple(names), unknowns)
 
 
 def with_client_types(query: QueryPlan) -> QueryPlan:

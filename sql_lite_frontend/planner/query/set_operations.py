@@ -16,6 +16,7 @@ from argosy.sql.planner.binder import (
     coerce_number,
     unify_types,
 )
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
 
@@ -33,14 +34,17 @@ def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope
             raise SqlError(
                 "42601", f"VALUES rows must have the same length: expected {width}, got {len(cells)}", cells[0].location
             )
+    site = context.site(query.dialect, "VALUES", query.location)
     columns = [
         unify_types(
-            [row[position] for row in rows], query.rows[0][position].location, f"column {position + 1} of VALUES"
+            [row[position] for row in rows], query.rows[0][position].location, f"column {position + 1} of VALUES", site
         )[0]
         for position in range(width)
     ]
     names = tuple(f"column{position + 1}" for position in range(width))
     fields = tuple(_values_field(column, name) for column, name in zip(columns, names, strict=True))
+    if site is not None:
+        fields = tuple(replace(each, declared=column[0].declared) for each, column in zip(fields, columns, strict=True))
     node = plan.Values(fields, tuple(zip(*columns, strict=True)))
     return apply_order_and_limit(context, node, names, query)
 
@@ -56,7 +60,9 @@ def plan_set_operation(
     """Plan a UNION, INTERSECT or EXCEPT, using `plan_operand` for each operand."""
     parts = [plan_operand(each) for each in query.operands]
     names = parts[0].columns
-    operands = unify_operands([part.root for part in parts], query.operator, query.location)
+    operands = unify_operands(
+        parts, query.operator, query.location, context.site(query.dialect, query.operator.upper(), query.location)
+    )
     if query.operator != "union":
         node = _left_deep_tree(operands, query)
     else:
@@ -74,14 +80,20 @@ def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
     return root if cells == root.expressions else plan.Project(root.source, cells, fields)
 
 
-def unify_operands(roots: list[Any], operator: str, location: int) -> list[Any]:
-    """Cast the operands so that each column has the same type in all of them. Raises 42601 or 42804."""
+def unify_operands(parts: Sequence[QueryPlan], operator: str, location: int, site: Site | None) -> list[Any]:
+    """Return the operands' plans, cast so that each column has one type in all of them. Raises 42601 or 42804."""
+    roots = [each.root for each in parts]
     for root in roots[1:]:
         if len(root.fields) != len(roots[0].fields):
             widths = f"{len(roots[0].fields)} and {len(root.fields)}"
             raise SqlError(
                 "42601", f"{operator.upper()} operands have different numbers of columns: {widths}", location
             )
+    if site is not None:
+        unified = (
+            unify_types(each, location, site.name, site)[0] for each in zip(*(p.values for p in parts), strict=True)
+        )
+        return list(map(_with_cells, roots, zip(*unified, strict=True))) or roots
     columns = zip(*(root.fields for root in roots), strict=True)
     numerics = [next((each for each in column if each.type is Type.NUMERIC), None) for column in columns]
     roots = [_coerce_literals(root, numerics) for root in roots]
@@ -96,10 +108,14 @@ def unify_operands(roots: list[Any], operator: str, location: int) -> list[Any]:
             field if Type.NULL in (field.type, column_type) else cast(field, column_type, location)
             for field, column_type in zip(root.fields, column_types, strict=True)
         ]
-        if any(cell is not field for cell, field in zip(cells, root.fields, strict=True)):
-            root = plan.Project(root, tuple(cells), tuple(output_field(cell, "") for cell in cells))
-        operands.append(root)
+        operands.append(_with_cells(root, cells))
     return operands
+
+
+def _with_cells(root: Any, cells: Sequence[Expression]) -> Any:
+    if all(cell is field for cell, field in zip(cells, root.fields, strict=True)):
+        return root
+    return plan.Project(root, tuple(cells), tuple(output_field(cell, "") for cell in cells))
 
 
 def _set_operation_node(operator: str, all_rows: bool, left: Any, right: Any) -> plan.SetOperation:

@@ -9,13 +9,13 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Scope, assignment_cast, bind_call, unify_types
-from argosy.sql.planner.binding.coercion import coerce_operands
+from argosy.sql.planner.binder import Scope, assignment_cast, bind_call, cast, unify_types
+from argosy.sql.planner.binding.coercion import coerce_operands, unknown_as_text
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
@@ -132,6 +132,8 @@ class WindowPlanner:
             return plan.FrameBound(bound.direction, self._integer(offset, unit.upper(), location))
         if len(keys) != 1:
             raise SqlError("42P20", "RANGE with an offset requires exactly one ORDER BY expression", location)
+        if offset.type is Type.UNKNOWN:
+            offset = cast(offset, keys[0].type if keys[0].type in NUMBER_TYPES else Type.INTERVAL, location)
         operator = "+" if (bound.direction > 0) is not window.order_by[0].descending else "-"
         key, limit = coerce_operands("RANGE", keys[0], bind_call(operator, (keys[0], offset), location), location)
         return plan.FrameBound(bound.direction, self._input(limit), self._input(key))
@@ -146,21 +148,27 @@ class WindowPlanner:
         least, most = ARGUMENT_COUNTS[name]
         if not least <= len(call.arguments) <= most:
             raise SqlError("42883", f"wrong number of arguments for window function {name}", call.location)
-        if call != ast.Call(name, call.arguments, call.location):
+        if call != ast.Call(name, call.arguments, call.location, dialect=call.dialect):
             raise SqlError(
                 "42809", f"{name} is not an aggregate function, and takes only plain arguments", call.location
             )
         values = [self._bind_value(each) for each in call.arguments]
+        site = self._context.site(call.dialect, name, call.location)
         if name in RANK_TYPES:
             return plan.WindowCall(name, (), frame), Field(name, RANK_TYPES[name], False)
+        if site is not None and (position := int(name != "ntile")) < len(values):
+            values[position] = site.assign(values[position], TypeInfo(Type.INTEGER, True, "INT4"))
         if name == "ntile":
             arguments = [self._integer(values[0], name, call.location)]
         elif name in ("lag", "lead"):
             value, offset, default = values + [Constant(1, Type.INTEGER), Constant(None, Type.NULL)][len(values) - 1 :]
-            (value, default), _ = unify_types((value, default), call.location, name)
+            (value, default), _ = unify_types((value, default), call.location, name, site)
             arguments = [self._input(value), self._integer(offset, name, call.location), self._input(default)]
         else:
-            arguments = [self._input(values[0]), *(self._integer(each, name, call.location) for each in values[1:])]
+            arguments = [
+                self._input(unknown_as_text(values[0])),
+                *(self._integer(each, name, call.location) for each in values[1:]),
+            ]
         typed = arguments[2] if arguments[0].type is Type.NULL and len(arguments) == 3 else arguments[0]
         return plan.WindowCall(name, tuple(arguments), frame), Field(name, typed.type, True, declared=typed.declared)
 

@@ -1,0 +1,13 @@
+"""The functions and operators of PostgreSQL's dialect. They reuse those of the other dialect where both agree.
+
+registry.py       the table of overloads
+conversions.py    the casts between types, and when each is implicit
+arithmetic.py     arithmetic operators, which ranges can evaluate too
+mathematics.py    bit operators and mathematical functions
+strings.py        functions of text and bytea
+expressions.py    regular expressions and SIMILAR TO
+times.py          dates, times and intervals
+fields.py         the fields of dates, times and intervals: extraction and truncation
+documents.py      json and jsonb
+aggregates.py     accumulators with PostgreSQL's result types
+"""

@@ -1,0 +1,111 @@
+"""PostgreSQL's arithmetic on smallint, integer, real and double precision, and its division of NUMERIC.
+
+The rest of bigint and NUMERIC is in sql_lite_frontend/functions/arithmetic.py. No argument is ever None.
+"""
+
+import operator
+from collections.abc import Callable
+from decimal import Decimal
+from math import inf, isfinite
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.floats import NAN, to_single
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
+from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder
+
+Operator = Callable[[Any, Any], Any]
+SIGNIFICANT_DIGITS = 16  # the least that a quotient or an irrational result has
+
+
+def division_by_zero() -> SqlError:
+    """Return the error for a division by zero."""
+    return SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead")
+
+
+def _integer_operator(operation: Operator, type_name: str, high: int) -> Operator:
+    low = -high
+
+    def calculate(left: int, right: int) -> int:
+        result: int = operation(left, right)
+        if low <= result < high:
+            return result
+        raise SqlError("22003", f"{type_name} out of range")
+
+    return calculate
+
+
+def check_float(result: float, *inputs: float) -> float:
+    """Return a result in its canonical form. Raises 22003 if it is infinite although the inputs are not."""
+    if result != result:
+        return NAN
+    if result in (inf, -inf) and all(map(isfinite, inputs)):
+        raise SqlError("22003", "value out of range: overflow")
+    return result
+
+
+def _float_operator(operation: Operator) -> Operator:
+    can_underflow = operation in (operator.mul, operator.truediv)
+
+    def calculate(left: float, right: float) -> float:
+        try:
+            result: float = operation(left, right)
+        except ZeroDivisionError:
+            if left is NAN:
+                return NAN
+            raise division_by_zero() from None
+        if result and isfinite(result):
+            return result
+        if can_underflow and not result and left and right and isfinite(right):
+            raise SqlError("22003", "value out of range: underflow")
+        return check_float(result, left, right)
+
+    return calculate
+
+
+def _single_operator(calculate: Operator) -> Operator:
+    return lambda left, right: to_single(calculate(left, right))
+
+
+def scale_of(value: Decimal) -> int:
+    """Return the number of digits after the decimal point."""
+    return max(-int(value.as_tuple().exponent), 0)
+
+
+def leading_group(value: Decimal) -> tuple[int, int]:
+    """Return the position and the value of the first digit in base 10,000, in which PostgreSQL stores a NUMERIC."""
+    if not value:
+        return 0, 0
+    weight, (_, digits, _) = value.adjusted() // 4, value.as_tuple()
+    count = value.adjusted() - 4 * weight + 1
+    return weight, int("".join(map(str, digits[:count])).ljust(count, "0"))
+
+
+def divide_numeric(left: Decimal, right: Decimal) -> Decimal:
+    """Divide to at least 16 significant digits, and to no fewer places than either operand has."""
+    if not right:
+        raise division_by_zero()
+    (left_weight, left_digit), (right_weight, right_digit) = leading_group(left), leading_group(right)
+    weight = left_weight - right_weight - (left_digit <= right_digit)
+    places = min(max(SIGNIFICANT_DIGITS - 4 * weight, scale_of(left), scale_of(right)), NUMERIC_PLACES_MAX)
+    (a, b), (c, d) = left.as_integer_ratio(), right.as_integer_ratio()
+    numerator, denominator = abs(a * d) * 10**places, abs(b * c)
+    sign = "-" * ((a < 0) != (c < 0))
+    return normalize_numeric(Decimal(f"{sign}{(2 * numerator + denominator) // (2 * denominator)}e-{places}"))
+
+
+_PLAIN: dict[str, Operator] = {"+": operator.add, "-": operator.sub, "*": operator.mul}
+_DOUBLE = {name: _float_operator(each) for name, each in (_PLAIN | {"/": operator.truediv}).items()}
+# The operators of each number type.
+OPERATORS: dict[str, dict[str, Operator]] = {
+    **{
+        kind: {name: _integer_operator(each, *limit) for name, each in (_PLAIN | {"/": divide}).items()}
+        | {"%": remainder}
+        for kind, limit in (("int2", ("smallint", 1 << 15)), ("int4", ("integer", 1 << 31)))
+    },
+    "int8": {name: each[Type.INTEGER] for name, each in ARITHMETIC.items()},
+    "numeric": {name: each[Type.NUMERIC] for name, each in ARITHMETIC.items()} | {"/": divide_numeric},
+    "float4": {name: _single_operator(each) for name, each in _DOUBLE.items()},
+    "float8": _DOUBLE,
+}

@@ -1,0 +1,254 @@
+"""PostgreSQL's operators and functions on numbers."""
+
+import math
+import operator
+from collections.abc import Callable
+from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Context, Decimal, DecimalException
+from fractions import Fraction
+from functools import partial
+from itertools import product
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.floats import NAN, canonical_float
+from argosy.sql.base.postgres.fitting import RANGE_CHECKS
+from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, normalize_numeric
+from argosy.sql.functions import environment as sources
+from argosy.sql.functions.postgres.arithmetic import (
+    OPERATORS,
+    SIGNIFICANT_DIGITS,
+    check_float,
+    division_by_zero,
+    leading_group,
+    scale_of,
+)
+from argosy.sql.functions.postgres.registry import define
+
+INTEGERS = {"int2": 16, "int4": 32, "int8": 64}
+FACTORIAL_MAX = 34  # the last one that 38 digits hold exactly
+_FLOAT_FUNCTIONS = (
+    "sin", "cos", "tan", "asin", "acos", "atan", "sinh", "cosh", "tanh", "asinh", "acosh", "atanh", "degrees",
+    "radians", "cbrt", "erf", "erfc",
+)  # fmt: skip
+_WORKING = Context(prec=80, rounding=ROUND_HALF_UP)  # for irrational results, before they are rounded
+_EXACT = Context(prec=4 * NUMERIC_PLACES_MAX, rounding=ROUND_HALF_UP)
+
+
+# -- integers ------------------------------------------------------------------------------------------------------
+
+
+def _shift_left(bits: int, value: int, count: int) -> int:
+    half = 1 << bits - 1
+    return ((value << count % max(bits, 32)) + half) % (1 << bits) - half
+
+
+def _shift_right(bits: int, value: int, count: int) -> int:
+    return value >> count % max(bits, 32)
+
+
+def _checked(check: Callable[[int], int], function: Callable[..., int], *values: int) -> int:
+    return check(function(*values))
+
+
+def _define_integer(kind: str) -> None:
+    pair, checked = f"{kind} {kind}", partial(partial, _checked, RANGE_CHECKS[kind])
+    for name, function in (("&", operator.and_), ("|", operator.or_), ("#", operator.xor)):
+        define(name, pair, kind, function)
+    define("~", kind, kind, operator.invert)
+    define("<<", f"{kind} int4", kind, partial(_shift_left, INTEGERS[kind]), label=f"{kind}shl")
+    define(">>", f"{kind} int4", kind, partial(_shift_right, INTEGERS[kind]), label=f"{kind}shr")
+    define("neg -", kind, kind, checked(operator.neg))
+    define("abs @", kind, kind, checked(abs))
+    if kind != "int2":
+        define("gcd", pair, kind, checked(math.gcd))
+        define("lcm", pair, kind, checked(math.lcm))
+
+
+def _factorial(value: int) -> Decimal:
+    if not 0 <= value <= FACTORIAL_MAX:
+        raise SqlError("22003", f"factorial takes a number from 0 to {FACTORIAL_MAX}")
+    return normalize_numeric(Decimal(math.factorial(value)))
+
+
+def _random_integer(environment: sources.Environment, low: int, high: int) -> int:
+    if low > high:
+        raise SqlError("22023", "lower bound must be less than or equal to upper bound")
+    return low + int.from_bytes(environment.random_bytes(16)) % (high - low + 1)
+
+
+# -- numeric -------------------------------------------------------------------------------------------------------
+
+
+def round_numeric(value: Decimal, places: int = 0, rounding: str = ROUND_HALF_UP) -> Decimal:
+    """Round to `places` decimal places, and show that many."""
+    places = max(-NUMERIC_PLACES_MAX, min(places, NUMERIC_PLACES_MAX))
+    return normalize_numeric(value.quantize(Decimal(f"1e{-places}"), rounding, _EXACT))
+
+
+def _irrational(compute: Callable[..., Decimal], weight: float, *values: Decimal) -> Decimal:
+    """Compute a result with about `weight` digits before the point, to 16 significant digits or the inputs' scale."""
+    if abs(weight) > NUMERIC_PLACES_MAX:
+        if weight > 0:
+            raise SqlError("22003", "value overflows numeric format")
+        return round_numeric(Decimal(), NUMERIC_PLACES_MAX)
+    return round_numeric(compute(*values), max(SIGNIFICANT_DIGITS - int(weight), *map(scale_of, values)))
+
+
+def _check_root(value: Any) -> None:
+    if value < 0:
+        raise SqlError("2201F", "cannot take square root of a negative number")
+
+
+def _check_logarithm(value: Any) -> None:
+    if value <= 0:
+        raise SqlError("2201E", f"cannot take logarithm of {'a negative number' if value else 'zero'}")
+
+
+def _check_power(base: Any, exponent: Any) -> None:
+    if base == 0 and exponent < 0:
+        raise SqlError("2201F", "zero raised to a negative power is undefined")
+    if base < 0 and math.isfinite(exponent) and exponent != int(exponent):
+        raise SqlError("2201F", "a negative number raised to a non-integer power yields a complex result")
+
+
+def _sqrt(value: Decimal) -> Decimal:
+    _check_root(value)
+    return _irrational(_WORKING.sqrt, leading_group(value)[0] * 2 + 1, value)
+
+
+def _logarithm_weight(value: Decimal) -> int:
+    _check_logarithm(value)
+    if Decimal("0.9") <= value <= Decimal("1.1"):
+        return 0 if value == 1 else _WORKING.subtract(value, 1).adjusted()
+    return int(math.log10(abs(_WORKING.ln(value))))
+
+
+def _log(base: Decimal, value: Decimal) -> Decimal:
+    weight = _logarithm_weight(value) - _logarithm_weight(base)
+    if base == 1:
+        raise division_by_zero()
+    return _irrational(lambda *_: _WORKING.divide(_WORKING.ln(value), _WORKING.ln(base)), weight, base, value)
+
+
+def _power(base: Decimal, exponent: Decimal) -> Decimal:
+    _check_power(base, exponent)
+    if not base or not exponent:
+        return _irrational(lambda *_: Decimal(not exponent), 0, base, exponent)
+    weight = float(_WORKING.multiply(_WORKING.log10(base.copy_abs()), exponent))
+    try:
+        return _irrational(_WORKING.power, weight, base, exponent)
+    except DecimalException:
+        raise SqlError("22003", "value overflows numeric format") from None
+
+
+def _quotient(left: Decimal, right: Decimal) -> Decimal:
+    if not right:
+        raise division_by_zero()
+    return normalize_numeric(_EXACT.divide_int(left, right))
+
+
+def _trim_scale(value: Decimal) -> Decimal:
+    return normalize_numeric(value.normalize(DECIMAL_CONTEXT))
+
+
+def _width_bucket(value: Any, low: Any, high: Any, count: int) -> int:
+    if count <= 0 or low == high or value is NAN or not (math.isfinite(low) and math.isfinite(high)):
+        raise SqlError("2201G", "width_bucket needs a count above zero, and bounds that are finite and differ")
+    if math.isfinite(value):
+        position = (Fraction(value) - Fraction(low)) / (Fraction(high) - Fraction(low))
+    else:
+        position = Fraction(1 if (value > 0) == (low < high) else -1)
+    return RANGE_CHECKS["int4"](max(0, min(math.floor(position * count), count) + 1))
+
+
+# -- double precision ----------------------------------------------------------------------------------------------
+
+
+def _float_function(function: Callable[..., float], check: Callable[..., None] | None = None) -> Callable[..., float]:
+    def calculate(*values: float) -> float:
+        if check is not None:
+            check(*values)
+        try:
+            return check_float(function(*values), *values)
+        except OverflowError:
+            raise SqlError("22003", "value out of range: overflow") from None
+        except ValueError:
+            raise SqlError("22003", "input is out of range") from None
+
+    return calculate
+
+
+def _never_zero(function: Callable[..., float]) -> Callable[..., float]:
+    def calculate(*values: float) -> float:
+        result = function(*values)
+        if not result and values[0] and all(map(math.isfinite, values)):
+            raise SqlError("22003", "value out of range: underflow")
+        return result
+
+    return calculate
+
+
+def _to_whole(function: Callable[[float], int], value: float) -> float:
+    return math.copysign(function(value), value) if math.isfinite(value) else value
+
+
+def _cotangent(value: float) -> float:
+    return 1 / math.tan(value) if value else math.copysign(math.inf, value)
+
+
+def _define_numbers() -> None:
+    for left, right in (*product(INTEGERS, repeat=2), *product(("float4", "float8"), repeat=2), ("numeric",) * 2):
+        for name, function in OPERATORS[max(left, right)].items():
+            if name != "%" or left == right:
+                define("% mod" if name == "%" else name, f"{left} {right}", max(left, right), function, label=name)
+    for kind in OPERATORS:
+        define("+", kind, kind, lambda value: value)
+    for kind in INTEGERS:
+        _define_integer(kind)
+    for kind in ("float4", "float8"):
+        define("neg -", kind, kind, lambda value: canonical_float(-value))
+        define("abs @", kind, kind, lambda value: canonical_float(abs(value)))
+    for names, rounding, whole in (
+        ("round", ROUND_HALF_UP, round),
+        ("trunc", ROUND_DOWN, math.trunc),
+        ("floor", ROUND_FLOOR, math.floor),
+        ("ceil ceiling", ROUND_CEILING, math.ceil),
+    ):
+        arguments = "numeric int4?" if names in ("round", "trunc") else "numeric"
+        define(names, arguments, "numeric", partial(round_numeric, rounding=rounding))
+        define(names, "float8", "float8", partial(_to_whole, whole), label=f"d{names.split()[0]}")
+    for name in _FLOAT_FUNCTIONS:
+        define(name, "float8", "float8", _float_function(getattr(math, name)))
+    for kind in ("int4", "int8"):
+        define("random", f"{kind} {kind}", kind, _random_integer, context="environment", volatile=True)
+
+
+_define_numbers()
+define("neg -", "numeric", "numeric", DECIMAL_CONTEXT.minus)
+define("abs @", "numeric", "numeric", Decimal.copy_abs)
+define("sign", "numeric", "numeric", lambda value: Decimal((value > 0) - (value < 0)))
+define("sign", "float8", "float8", lambda value: float((value is not NAN and value > 0) - (value < 0)))
+define("sqrt", "numeric", "numeric", _sqrt)
+define("sqrt |/", "float8", "float8", _float_function(math.sqrt, _check_root))
+define("||/", "float8", "float8", _float_function(math.cbrt))
+define("exp", "numeric", "numeric", lambda value: _irrational(_WORKING.exp, float(value) * math.log10(math.e), value))
+define("exp", "float8", "float8", _float_function(_never_zero(math.exp)))
+define("ln", "numeric", "numeric", lambda value: _irrational(_WORKING.ln, _logarithm_weight(value), value))
+define("ln", "float8", "float8", _float_function(math.log, _check_logarithm))
+define("log log10", "numeric", "numeric", partial(_log, Decimal(10)))
+define("log log10", "float8", "float8", _float_function(math.log10, _check_logarithm))
+define("log", "numeric numeric", "numeric", _log)
+define("power pow ^", "numeric numeric", "numeric", _power)
+define("power pow ^", "float8 float8", "float8", _float_function(_never_zero(math.pow), _check_power))
+define("atan2", "float8 float8", "float8", _float_function(math.atan2))
+define("cot", "float8", "float8", lambda value: _float_function(_cotangent)(value) if value else _cotangent(value))
+define("pi", "", "float8", lambda: math.pi)
+define("div", "numeric numeric", "numeric", _quotient)
+define("factorial", "int8", "numeric", _factorial)
+define("scale", "numeric", "int4", scale_of)
+define("min_scale", "numeric", "int4", lambda value: scale_of(_trim_scale(value)))
+define("trim_scale", "numeric", "numeric", _trim_scale)
+define("width_bucket", "numeric numeric numeric int4", "int4", _width_bucket)
+define("width_bucket", "float8 float8 float8 int4", "int4", _width_bucket)
+define("random", "", "float8", sources.random_fraction, context="environment", volatile=True)
+define("gen_random_uuid uuid_generate_v4", "", "uuid", sources.random_uuid, context="environment", volatile=True)

@@ -1,0 +1,63 @@
+"""The context of a call or a conversion in PostgreSQL's dialect, and parameters whose type is still to be inferred.
+
+The rules themselves are in sql_lite_frontend/planner/postgres/, which is imported only when a statement needs it.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import UTC
+from functools import cache
+from operator import attrgetter
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter
+
+_read_zone = attrgetter("zone")
+
+
+@cache
+def postgres_rules() -> Any:
+    """Import and return sql_lite_frontend/planner/postgres/library.py."""
+    from argosy.sql.planner.postgres import library
+
+    return library
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """The name and the location of a function, an operator or a clause.
+
+    `source` returns the parameter that holds the `Environment`. It is None in an expression that must be immutable.
+    """
+
+    name: str
+    location: int = -1
+    source: Callable[[], Expression] | None = None
+
+    def environment(self) -> Expression:
+        """Return the parameter that holds the `Environment`. Raises 42P17 if there is none."""
+        if self.source is None:
+            message = f"{self.name} can give a different result each time, so a constraint or an index cannot use it"
+            raise SqlError("42P17", message, self.location, "store the value in a column, for example with DEFAULT")
+        return self.source()
+
+    def zone(self) -> Expression:
+        """Return an expression for the session's `tzinfo`. It is UTC in an expression that must be immutable."""
+        if self.source is None:
+            return Constant(UTC, Type.NULL)
+        return Operation("time_zone", (self.source(),), Type.NULL, False, _read_zone)
+
+    def assign(self, value: Expression, target: Any) -> Expression:
+        """Apply the assignment cast to a `TypeInfo` or to the type of a column. Raises 42804."""
+        rules = postgres_rules()
+        converted: Expression = rules.coerce_to_declared(value, target, rules.Mode.ASSIGNMENT, self)
+        return converted
+
+
+@dataclass(frozen=True, slots=True)
+class UntypedParameter(Parameter):
+    """A parameter of type UNKNOWN. The first conversion writes its target into `inferred`, the statement's types."""
+
+    inferred: list[TypeInfo] = field(default_factory=list, compare=False, repr=False)

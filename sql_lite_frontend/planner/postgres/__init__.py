@@ -1,0 +1,10 @@
+"""The type rules of PostgreSQL's dialect. The binder imports this package when it meets the first such expression.
+
+registry.py      the registries of special forms and of casts
+casts.py         casts, unknown literals and parameters, and the common type of several values
+calls.py         calls of functions and operators
+operators.py     comparisons, conditions and the choice among values
+forms.py         functions that take values of any type, and the clock
+aggregates.py    the arguments and result types of aggregates
+library.py       the binder's entry point, which loads all functions
+"""

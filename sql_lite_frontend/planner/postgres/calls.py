@@ -1,0 +1,86 @@
+"""Binding of PostgreSQL's functions and operators."""
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.types import TYPES_BY_NAME
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.expression.nodes import Expression, Operation
+from argosy.sql.functions.postgres.conversions import find_conversion
+from argosy.sql.functions.postgres.registry import ANY, FUNCTIONS, best_overloads
+from argosy.sql.planner.binding.coercion import to_client_type
+from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
+from argosy.sql.planner.postgres.casts import coerce, implicit, is_untyped, resolve_unknown, type_of
+from argosy.sql.planner.postgres.registry import FORMS, Arguments, Mode, Site
+
+
+def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
+    """Bind a function or an operator on bound arguments. Raises 42883 or 42725."""
+    site = site if site.name == name else Site(name, site.location, site.source)
+    args = tuple(to_client_type(each) if each.type in (Type.ANY, Type.EXACT_REAL) else each for each in args)
+    for bind in FORMS.get(name, ()):
+        if (bound := bind(args, site)) is not None:
+            return bound
+    bound = bind_overloaded(args, site) or _session_function(args, site) or _cast_function(args, site)
+    if bound is None:
+        raise undefined_call(args, site)
+    return bound
+
+
+def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
+    """Bind the overload of `site.name` that fits best, or return None if none fits. Raises 42725."""
+    candidates = best_overloads(site.name, tuple(map(type_of, args))) if site.name in FUNCTIONS else ()
+    if not candidates:
+        return None
+    if len(candidates) > 1:
+        raise _call_error("42725", "is not unique", args, site)
+    ((function, types),) = candidates
+    arguments = tuple(
+        resolve_unknown(each) if kind is ANY else implicit(each, kind, site)
+        for each, kind in zip(args, types, strict=True)
+    )
+    nullable = function.nullable or any(each.nullable for each in arguments)
+    if function.context:
+        arguments = (site.zone() if function.context == "zone" else site.environment(), *arguments)
+    result = function.result.info
+    return Operation(
+        function.label,
+        arguments,
+        result.type,
+        nullable,
+        function.compute,
+        volatile=function.volatile,
+        strict=function.strict,
+        declared=result.declared,
+    )
+
+
+def _session_function(args: Arguments, site: Site) -> Expression | None:
+    signature = SESSION_FUNCTIONS.get(site.name)
+    if signature is None or site.name == "last_insert_rowid" or len(args) > len(signature.arguments):
+        return None
+    targets = map(TypeInfo, signature.arguments)
+    values = tuple(coerce(each, target, Mode.ASSIGNMENT, site) for each, target in zip(args, targets, strict=False))
+    return bind_session_function(site.name, values, site.environment(), site.location)
+
+
+def _cast_function(args: Arguments, site: Site) -> Expression | None:
+    """Bind a cast that is written as a call, such as `date(x)`."""
+    kind = TYPES_BY_NAME.get(site.name)
+    if kind is None or kind.type in (None, Type.UNKNOWN) or len(args) != 1:
+        return None
+    can_cast = is_untyped(args[0]) or find_conversion(type_of(args[0]), kind) is not None
+    return coerce(args[0], kind.info, Mode.EXPLICIT, site) if can_cast else None
+
+
+def undefined_call(args: Arguments, site: Site) -> SqlError:
+    """Return the error for a function or an operator that does not exist for these arguments."""
+    return _call_error("42883", "does not exist", args, site)
+
+
+def _call_error(state: str, problem: str, args: Arguments, site: Site) -> SqlError:
+    types, name = [type_of(each).sql_name for each in args[:20]], site.name[:63]
+    name = {"neg": "-", "like": "~~", "ilike": "~~*"}.get(name, name)
+    if name[0].isalpha() or name[0] == "_" or not 1 <= len(types) <= 2:
+        message = f"function {name}({', '.join(types)}) {problem}"
+    else:
+        message = f"operator {problem}: " + " ".join((*types[:-1], name, types[-1]))
+    return SqlError(state, message, site.location, "check the name and the arguments; explicit casts may be needed")

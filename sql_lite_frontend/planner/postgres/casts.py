@@ -1,0 +1,195 @@
+"""Casts, the resolution of unknown literals and parameters, and the common type of several values."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import UTC, timedelta
+from functools import partial
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres import dates
+from argosy.sql.base.postgres.fitting import postgres_fit
+from argosy.sql.base.postgres.numbers import fit_precision
+from argosy.sql.base.postgres.types import PgType, named_type, pg_type_of
+from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
+from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter
+from argosy.sql.functions.postgres.conversions import (
+    Conversion,
+    Mode,
+    find_conversion,
+    from_string,
+    is_implicit,
+    over_elements,
+)
+from argosy.sql.planner.binding.clock import transaction_time
+from argosy.sql.planner.binding.coercion import strict, to_client_type
+from argosy.sql.planner.binding.site import Site, UntypedParameter
+from argosy.sql.planner.postgres.registry import CAST_RULES
+
+TEXT, BOOLEAN = TypeInfo(Type.TEXT, True), TypeInfo(Type.BOOLEAN, True)
+_RELATIVE_DAYS = {"today": 0, "tomorrow": 1, "yesterday": -1}
+
+
+def is_untyped(value: Expression) -> bool:
+    """Return whether the value takes its type from the context: a quoted literal, a parameter or a bare NULL."""
+    return value.type is Type.UNKNOWN or value.type is Type.NULL
+
+
+def type_of(value: Expression) -> PgType:
+    """Return the type of a value, which is `unknown` for a bare NULL too."""
+    return named_type("unknown") if value.type is Type.NULL else pg_type_of(value)
+
+
+def relabel(value: Expression, declared: str) -> Expression:
+    """Return the same value with another declared type. A COALESCE of one argument compiles to that argument."""
+    if value.declared == declared:
+        return value
+    if isinstance(value, Constant):
+        return replace(value, declared=declared)
+    return Operation("coalesce", (bare(value),), value.type, value.nullable, declared=declared)
+
+
+def bare(value: Expression) -> Expression:
+    """Undo `relabel` on an operand, so that the optimizer recognizes columns and equal constants."""
+    if isinstance(value, Constant):
+        return Constant(value.value, value.type)
+    is_label = isinstance(value, Operation) and value.name == "coalesce" and len(value.arguments) == 1
+    return value.arguments[0] if isinstance(value, Operation) and is_label else value
+
+
+def _apply(name: str, function: Callable[..., Any], arguments: tuple[Expression, ...], result: TypeInfo) -> Expression:
+    """Return a conversion. That of a constant is evaluated now, so that IN lists and spans see a constant."""
+    value, *others = arguments
+    if isinstance(value, Constant) and not others:
+        try:
+            return Constant(None if value.value is None else function(value.value), result.type, result.declared)
+        except SqlError:
+            pass  # It is an error only if the statement reaches it.
+    return replace(strict(name, tuple(map(bare, arguments)), result.type, function), declared=result.declared)
+
+
+def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: Site) -> Expression:
+    if conversion.function is None and value.type is target.type:
+        return relabel(value, target.declared)
+    arguments = (site.zone(), value) if conversion.zoned else (value,)
+    return _apply(f"to_{target.declared or target.type}", conversion.function or (lambda same: same), arguments, target)
+
+
+def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
+    """Read a quoted literal. An invalid one is an error even if the statement never evaluates it."""
+    word = text.strip().lower()
+    if (word == "now" and target.type in (*TEMPORAL_TYPES, Type.TIME)) or (
+        word in _RELATIVE_DAYS and target.type in TEMPORAL_TYPES
+    ):
+        value = transaction_time(replace(site, name=f"'{word}'").environment)
+        if word != "now":
+            today, days = coerce(value, TypeInfo(Type.DATE), Mode.EXPLICIT, site), timedelta(_RELATIVE_DAYS[word])
+            value = strict(word, (today,), Type.DATE, lambda day: day + days)
+        return coerce(value, target, Mode.EXPLICIT, site)
+    conversion = from_string(target)
+    assert conversion.function is not None, "reading text needs a function"
+    try:
+        parsed = conversion.function(*(UTC,) * conversion.zoned, text)
+    except SqlError as error:
+        raise SqlError(error.state, error.message, site.location, error.hint) from None
+    if conversion.zoned and (target.type.element or dates.read_moment("timestamptz", text).tzinfo is None):
+        return _convert(Constant(text, Type.TEXT), conversion, target, site)
+    return Constant(parsed, target.type, target.declared)
+
+
+def _infer(parameter: UntypedParameter, target: TypeInfo, site: Site) -> Parameter:
+    if parameter.inferred[parameter.position].type is Type.UNKNOWN:
+        parameter.inferred[parameter.position] = target
+    known = parameter.inferred[parameter.position]
+    if not is_implicit(pg_type_of(known), pg_type_of(target)):
+        names = f"{pg_type_of(known).sql_name} versus {pg_type_of(target).sql_name}"
+        message = f"inconsistent types deduced for parameter ${parameter.position + 1}"
+        raise SqlError("42P08", message, site.location, names)
+    return Parameter(parameter.position, known.type, True, declared=known.declared)
+
+
+def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression:
+    """Convert a value to a type and its modifier. Raises 42846, or 42804 unless the cast is explicit."""
+    kind = pg_type_of(target)
+    if isinstance(value, UntypedParameter) and value.type is Type.UNKNOWN:
+        value = _infer(value, kind.info, site)
+    for rule in CAST_RULES:
+        if (converted := rule(value, target, mode, site)) is not None:
+            return converted
+    if value.type is Type.NULL or (isinstance(value, Constant) and value.value is None and is_untyped(value)):
+        return Constant(None, target.type, target.declared)
+    value = to_client_type(value) if value.type in (Type.ANY, Type.EXACT_REAL) else value
+    if value.type is target.type and value.declared == target.declared:
+        return value
+    if value.type is Type.UNKNOWN and isinstance(value, Constant):
+        is_qualified = target.declared.startswith("INTERVAL")  # Its fields decide what a bare number means.
+        value = _from_literal(value.value, target if is_qualified else kind.info, site)
+    elif value.type is Type.UNKNOWN:
+        value = _convert(value, from_string(kind), kind.info, site)
+    elif (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
+        raise _cast_error(pg_type_of(value), kind, mode, site)
+    else:
+        value = _convert(value, conversion, kind.info, site)
+    if value.declared == target.declared:
+        return value
+    fit = postgres_fit(target.declared, mode is Mode.EXPLICIT)
+    name = f"{'to' if mode is Mode.EXPLICIT else 'fit'}_{target.declared}"
+    return _apply(name, over_elements(fit) if kind.element else fit, (value,), target)
+
+
+def _cast_error(source: PgType, target: PgType, mode: Mode, site: Site) -> SqlError:
+    if mode is Mode.EXPLICIT:
+        return SqlError("42846", f"cannot cast type {source.sql_name} to {target.sql_name}", site.location)
+    if site.name.startswith("column "):
+        message = f"{site.name} is of type {target.sql_name} but expression is of type {source.sql_name}"
+    else:
+        message = f"argument of {site.name} must be type {target.sql_name}, not type {source.sql_name}"
+    return SqlError("42804", message, site.location, "rewrite or cast the expression")
+
+
+def coerce_to_declared(value: Expression, column: Any, mode: Mode, site: Site) -> Expression:
+    """Convert a value to a `TypeInfo` or to the type of a column or a CAST, including the precision of a NUMERIC."""
+    target = TypeInfo(column.type, True, column.declared)
+    if column.type is Type.UNKNOWN:
+        return value if is_untyped(value) else coerce(value, TEXT, mode, site)
+    value = coerce(value, target, mode, site)
+    if not getattr(column, "digits", 0):
+        return value
+    fit = partial(fit_precision, column.digits, column.scale)
+    name = f"fit_{column.digits}_{column.scale}"
+    return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
+
+
+def implicit(value: Expression, kind: PgType, site: Site) -> Expression:
+    """Convert an operand, whose declared type does not matter afterwards."""
+    return bare(coerce(value, kind.info, Mode.IMPLICIT, site))
+
+
+def resolve_unknown(value: Expression) -> Expression:
+    """Return the value as text if it has no type yet."""
+    return coerce(value, TEXT, Mode.IMPLICIT, Site("")) if is_untyped(value) else value
+
+
+def common_type(values: Sequence[Expression], site: Site) -> PgType:
+    """Return the type of CASE, UNION and the like, which is text if no value has a type. Raises 42804."""
+    kinds = list(dict.fromkeys(pg_type_of(each) for each in values if not is_untyped(each))) or [named_type("text")]
+    chosen = kinds[0]
+    for each in kinds[1:]:
+        if each.category != chosen.category:
+            message = f"{site.name} types {chosen.sql_name} and {each.sql_name} cannot be matched"
+            raise SqlError("42804", message, site.location, "cast one of them to the other's type")
+        if not chosen.preferred and is_implicit(chosen, each) and not is_implicit(each, chosen):
+            chosen = each
+    for each in kinds:
+        if not is_implicit(each, chosen):
+            message = f"{site.name} could not convert type {each.sql_name} to {chosen.sql_name}"
+            raise SqlError("42846", message, site.location)
+    return chosen
+
+
+def unify(values: Sequence[Expression], site: Site) -> tuple[tuple[Expression, ...], TypeInfo]:
+    """Convert values to their common type, which keeps a modifier only if all have it. Returns them and that type."""
+    target = common_type(values, site).info
+    if len({(each.type, each.declared) for each in values}) == 1 and values[0].type is target.type:
+        return tuple(values), target._replace(declared=values[0].declared)
+    return tuple(coerce(each, target, Mode.IMPLICIT, site) for each in values), target

@@ -1,0 +1,30 @@
+"""The binder's entry point for PostgreSQL's dialect. Importing it registers all functions, operators and casts."""
+
+from argosy.sql.expression.nodes import Expression
+from argosy.sql.functions.postgres import mathematics
+from argosy.sql.parser import ast
+from argosy.sql.planner.binder import Binder
+from argosy.sql.planner.postgres import operators
+from argosy.sql.planner.postgres.calls import bind_postgres_call
+from argosy.sql.planner.postgres.casts import coerce_to_declared, unify
+from argosy.sql.planner.postgres.operators import comparable
+from argosy.sql.planner.postgres.registry import Mode
+
+__all__ = ["LIBRARIES", "Mode", "bind_call", "bind_cast", "coerce_to_declared", "comparable", "unify"]
+
+# The modules that register something.
+LIBRARIES = (
+    mathematics,
+    operators,
+)
+
+
+def bind_call(node: ast.Call, binder: Binder) -> Expression:
+    """Bind a function or an operator."""
+    args = tuple(binder.bind(each) for each in node.arguments)
+    return bind_postgres_call(node.name, args, binder.site(node.name, node.location))
+
+
+def bind_cast(node: ast.Cast, binder: Binder) -> Expression:
+    """Bind a CAST."""
+    return coerce_to_declared(binder.bind(node.argument), node, Mode.EXPLICIT, binder.site("CAST", node.location))

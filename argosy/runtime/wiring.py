@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from typing import Any
 
 import argosy.ranges.state.unsafe_recovery
-import argosy.txn.requests.export  # noqa: F401  (registers the query that a backup sends)
+import argosy.txn.requests.etcd
+import argosy.txn.requests.export  # noqa: F401  (these register the requests of the etcd gateway and of backups)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority

@@ -287,3 +287,9 @@ class Tag:
     FINALIZE_UPGRADE: Final = 445
     GET_CLUSTER_VERSION: Final = 446
     UPGRADE_STATUS: Final = 447
+
+    # txn/requests/etcd.py, and the commits that write to the etcd key space
+    ETCD_WRITE: Final = 540
+    ETCD_WRITE_BATCH: Final = 541
+    EXACT_COMMIT: Final = 542
+    EXACT_COMMIT_REQUEST: Final = 543

@@ -16,12 +16,14 @@ SYSTEM_SPACE: Final = b"\x01"
 USER_SPACE: Final = b"\x10"
 SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
+ETCD_SPACE: Final = b"\x40"
 # The display names of the key spaces.
 SPACE_NAMES: Final = {
     SYSTEM_SPACE[0]: "system",
     USER_SPACE[0]: "",
     SQL_SPACE[0]: "sql",
     COORDINATION_SPACE[0]: "coordination",
+    ETCD_SPACE[0]: "etcd",
 }
 MIN_KEY: Final = b"\x01"  # the ranges together cover [MIN_KEY, MAX_KEY)
 MAX_KEY: Final = b"\xff"

@@ -5,16 +5,22 @@ from collections.abc import Iterable
 from typing import Final
 
 from argosy.node.base.permissions import KeyAccess
-from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, SQL_SPACE, USER_SPACE, format_key, format_range_key
+from argosy.ranges.base.keys import (
+    COORDINATION_SPACE,
+    ETCD_SPACE,
+    MAX_KEY,
+    SQL_SPACE,
+    USER_SPACE,
+    format_key,
+    format_range_key,
+)
 from argosy.ranges.placement.protocol.access import Grant, User
-from argosy.txn.leases.records import ATTACHMENTS_START, ID_BYTES, RECORDS_START, is_attachable
+from argosy.txn.leases.records import ATTACHMENTS_START, ID_BYTES, LEASE_OWNER_SHIFT, RECORDS_START, is_attachable
 from argosy.txn.recipes.names import KINDS, NAME_END, kind_prefix
 
-# The id of a limited user's lease is the user's number followed by this many bits. The owner of a lease thus shows in
-# every key and request that names it, and a node need not look it up in another range.
-LEASE_OWNER_SHIFT: Final = 48
 _RECORDS: Final = COORDINATION_SPACE + RECORDS_START
 _ATTACHMENTS: Final = COORDINATION_SPACE + ATTACHMENTS_START
+_ETCD_COMPACTION: Final = (ETCD_SPACE, ETCD_SPACE + b"\x00")  # Every read of an etcd revision needs this key.
 
 Span = tuple[bytes, bytes]
 
@@ -51,7 +57,8 @@ class Rights:
             owner = self.first_lease_id.to_bytes(ID_BYTES)[: ID_BYTES - LEASE_OWNER_SHIFT // 8]
             writable += [_prefix_span(_RECORDS + owner), _prefix_span(_ATTACHMENTS + owner)]
         self.writable = SpanSet(writable)
-        self.readable = SpanSet([*writable, *[span for grant in user.grants for span in _spans_of(grant)]])
+        granted = [span for grant in user.grants for span in _spans_of(grant)]
+        self.readable = SpanSet([*writable, *granted, *([_ETCD_COMPACTION] if granted else [])])
 
     def refused_action(self, access: KeyAccess) -> str:
         """Return the first part of an access that is not permitted, such as "read key 'a'", or an empty string."""
@@ -74,13 +81,13 @@ class Rights:
 
 
 def _spans_of(grant: Grant) -> list[Span]:
-    """Return the spans of a role. A prefix also covers the locks, queues and other recipes whose names have it."""
+    """Return the spans of a role. A prefix also covers the etcd keys, and the names of recipes, that have it."""
     if grant.scope == "all":
         return [(USER_SPACE, MAX_KEY)]
     if grant.scope == "sql":
         return [_prefix_span(SQL_SPACE)]
     kinds = () if NAME_END in grant.prefix else KINDS
-    spaces = [USER_SPACE, *[COORDINATION_SPACE + kind_prefix(kind) for kind in kinds]]
+    spaces = [USER_SPACE, ETCD_SPACE, *[COORDINATION_SPACE + kind_prefix(kind) for kind in kinds]]
     return [_prefix_span(space + grant.prefix) for space in spaces]
 
 

@@ -224,6 +224,10 @@ class KvDatabase:
         """Add to a counter and return its new value. Raises NotACounter, and otherwise like `run`."""
         return self._writer.add(self.keyspace.range_key(key), check_amount(amount), self.timeout)
 
+    def write_conditionally(self, make_command: Callable[[bytes, int], Any]) -> Coro[Any]:
+        """Send the `ConditionalCommand` that is made from an id and a `created_ts`, and return its final reply."""
+        return self._writer.write(make_command, self.timeout)
+
     def outcome(self, ticket: object) -> Coro[int | None]:
         """Return the commit timestamp of the write that a ticket names, or None if it never happened and never will.
 
@@ -254,6 +258,10 @@ class KvDatabase:
         selector = self._fresh_selector if read_ts is None and not staleness else self._stale_selector
         state = TxnState(self.router, self.timeout, 0, snapshot_ts, selector)
         return KvTransaction(state, self._committer, self.keyspace, self)
+
+    def read_at(self, read_ts: int) -> KvTransaction:
+        """Begin a read-only transaction that reads from the leaders, at a timestamp that is known to be in the past."""
+        return KvTransaction(TxnState(self.router, self.timeout, 0, read_ts), self._committer, self.keyspace, self)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order, from one snapshot."""

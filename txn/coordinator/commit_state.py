@@ -6,7 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Signal
 from argosy.ranges.routing.batching import BATCH_BYTES_MAX, KEY_COST_BYTES
-from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
+from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest, ExactCommitRequest
 from argosy.txn.protocol.replies import Locked, ReadConflict, TxnAborted
 from argosy.txn.requests.write import Prewrite
 
@@ -36,6 +36,7 @@ class CommitState:
     spans: tuple[tuple[bytes, bytes], ...]
     reads_in_write_set: bool
     min_commit_ts: int = 0  # the client's lower bound for `commit_ts`, if it has one (rule C7)
+    is_exact: bool = False  # whether `commit_ts` must be an oracle timestamp of its own (rule G1)
     key_commit_ts: dict[bytes, int] = field(default_factory=dict)
     failure: Any = None
     ambiguous: bool = False
@@ -71,7 +72,9 @@ def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[Comm
     writes = [write for each in messages for write in each.writes]
     keys = tuple([key for key, _ in writes])
     read_keys = set(reads.intersection(keys))
-    reads_in_write_set = not spans and len(read_keys) == len(reads)
+    is_exact = type(request) is ExactCommitRequest
+    # An exact commit hides that it needs no refresh, so that no resolver commits it at a pushed timestamp (rule X2).
+    reads_in_write_set = not spans and len(read_keys) == len(reads) and not is_exact
     for start, end in spans:
         read_keys.update(keys[bisect_left(keys, start) : bisect_left(keys, end)])
     items = tuple([(key, value, key in read_keys) for key, value in writes])
@@ -86,6 +89,7 @@ def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[Comm
         spans,
         reads_in_write_set,
         request.min_commit_ts,
+        is_exact,
     )
 
 

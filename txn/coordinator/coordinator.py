@@ -40,6 +40,7 @@ from argosy.txn.protocol.commit_request import (
     CommitChunk,
     CommitRequest,
     ConflictKeyResponse,
+    ExactCommitRequest,
     GetConflictKey,
 )
 from argosy.txn.protocol.replies import (
@@ -88,6 +89,7 @@ class TxnCoordinator:
         """Return the handlers that the node registers, by message class."""
         return {
             CommitRequest: self._on_commit,
+            ExactCommitRequest: self._on_commit,
             CommitChunk: self._chunks.on_chunk,
             GetConflictKey: self._on_get_conflict_key,
         }
@@ -137,6 +139,8 @@ class TxnCoordinator:
             elif self._enqueue_resolution(txn, commit_ts):
                 yield Spawn(self._resolve_worker())
             return Committed(commit_ts)
+        if txn.is_exact and commit_ts > txn.start_ts:
+            return (yield from self._commit_on_own_timestamp(txn, commit_ts))
         return (yield from self._commit_explicitly(txn, commit_ts))
 
     def _prewrite_small(self, txn: CommitState) -> Coro[None]:
@@ -229,6 +233,13 @@ class TxnCoordinator:
             if type(result.reply) is not TxnStatusResponse or result.reply.commit_ts is None:
                 return True
         return False
+
+    def _commit_on_own_timestamp(self, txn: CommitState, lowest_ts: int) -> Coro[Any]:
+        """Commit at a fresh timestamp (rule G1). The intents hold readers off, so nothing can push it any more."""
+        fresh_ts = yield from self._router.get_timestamps()
+        if fresh_ts is None or fresh_ts < lowest_ts:  # It is lower only if a client has forged a future timestamp.
+            return (yield from self._abort(txn))
+        return (yield from self._commit_explicitly(txn, fresh_ts))
 
     def _commit_explicitly(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
         """Refresh the read set at `commit_ts`, then commit by writing the transaction record (rule C5)."""

@@ -8,8 +8,8 @@
 - `validation`: the limits, and the checks of a request that need no data.
 - `rows`: the stored form of keys, and the conversion between revisions and timestamps.
 - `view`: reads at one timestamp, overlaid with a request's own writes.
+- `selection`: the filters, sorting and limit of a Range.
 - `execution`: the evaluation of a Txn, and of the other requests as Txns of one operation.
-- `commands`: the range command that compares and writes one key in one log entry.
 - `watch`: streams of events.
 - `leases`: the lease calls, and the mapping of lease ids.
 - `concurrency`: the Lock and Election services.

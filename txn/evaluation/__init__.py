@@ -9,6 +9,7 @@ modules that define msgspec structs.
 - `put`: autocommit puts.
 - `sorted_writes`: selects the keys of a large one-phase commit that need a check.
 - `conditional`: conditional puts and adds.
+- `etcd`: the envelope of etcd values, comparisons, and the write of one such key.
 - `intents`: prewrites, waiting for intents, and intent resolution.
 - `turns`: the effects of the queues on contended keys on commits.
 """

@@ -83,9 +83,14 @@ def _attachments_of(transaction: KvTransaction) -> _Attachments:
     return hook
 
 
+def is_lease_live(transaction: KvTransaction, lease_id: int) -> Coro[bool]:
+    """Return whether the transaction may attach keys to a lease."""
+    return _attachments_of(transaction).is_live(transaction, check_lease_id(lease_id))
+
+
 def attach(transaction: KvTransaction, key: bytes, value: bytes, lease_id: int) -> Coro[None]:
     """Write a key of the transaction's key space, attached to a lease. Raises LeaseExpired."""
-    if not (yield from _attachments_of(transaction).is_live(transaction, check_lease_id(lease_id))):
+    if not (yield from is_lease_live(transaction, lease_id)):
         raise expired_error(lease_id)
     put_expiring(transaction, key, value, lease_id)
 

@@ -16,6 +16,9 @@ from argosy.txn.protocol.config import TTL_SECONDS_MAX, TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import BadInput, BadType
 
 LEASE_ID_MAX: Final = (1 << 64) - 1
+# The id of a limited user's lease is the user's number followed by this many bits. The owner of a lease thus shows in
+# every key and request that names it, and a node need not look it up in another range.
+LEASE_OWNER_SHIFT: Final = 48
 LEASES_PER_MESSAGE_MAX: Final = 1_000
 LEASES_PER_RANGE_MAX: Final = 500_000  # Each takes about 300 bytes of the leader's memory.
 

@@ -80,6 +80,12 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
         return AmbiguousCommit() if self.is_small else None
 
 
+class ExactCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.EXACT_COMMIT_REQUEST):
+    """A request for a two-phase commit on an oracle timestamp that no other transaction has (rule G1)."""
+
+    since: ClassVar[int] = 2
+
+
 class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):
     """A part of a large commit, which the coordinator buffers until the `CommitRequest` arrives.
 

@@ -12,6 +12,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `follower_read`: reads that any replica may serve.
 - `put`: autocommit puts and deletes.
 - `conditional`: conditional puts and adds.
+- `etcd`: the write of one key of the etcd key space.
 - `write`: one-phase commits and prewrites.
 - `resolve`: rollback records, transaction records and intent resolution.
 - `gc`: the steps of garbage collection.

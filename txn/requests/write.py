@@ -187,6 +187,31 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         return [key for key, _ in self.writes if leader_state.release_write(key, commit_ts)]
 
 
+class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
+    """A one-phase commit on an oracle timestamp that no other transaction has (rule G1).
+
+    That is `min_commit_ts` or the request's timestamp. If a key rules out both, the reply is OnePhaseRejected.
+    """
+
+    needs_timestamp: ClassVar[bool] = True
+    since: ClassVar[int] = 2
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Admit the commit at the first of its two timestamps that no key pushes."""
+        for commit_ts in (self.min_commit_ts, request.ts):
+            if self._can_commit_at(machine, commit_ts):
+                return OnePhaseCommit.admit(self.replace(min_commit_ts=commit_ts), machine, request, now)
+        return Answer(OnePhaseRejected())
+
+    def _can_commit_at(self, machine: RangeStateMachine, commit_ts: int) -> bool:
+        mvcc, leader_state = machine.mvcc, machine.active_leader_state
+        for key in keys_to_admit(mvcc, leader_state, self.writes, commit_ts):
+            latest_ts = mvcc.intent_and_latest(encode_key(key))[1]
+            if leader_state.choose_commit_ts(key, commit_ts, self.start_ts, latest_ts) != commit_ts:
+                return False
+        return True
+
+
 def refresh_read_set(
     machine: RangeStateMachine,
     reads: tuple[bytes, ...],

@@ -52,7 +52,7 @@ from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import VersionedRead
-from argosy.txn.requests.write import OnePhaseCommit, Prewrite
+from argosy.txn.requests.write import ExactCommit, OnePhaseCommit, Prewrite
 
 
 class PreconditionChecker:
@@ -71,6 +71,7 @@ class PreconditionChecker:
             AbortMerge: _check_abort_merge,
             CheckTxnStatus: _check_txn_status,
             OnePhaseCommit: _check_one_phase_commit,
+            ExactCommit: _check_one_phase_commit,
             Prewrite: _check_pushed,
             Put: _check_pushed,
             ConditionalPut: _check_pushed,

@@ -191,7 +191,7 @@ class MvccModel:
             and self._range_versions.setdefault(message.txn_id, request.range_version) != request.range_version
         ):
             raise Violation(f"transaction {message.txn_id.hex()} was committed, and sent again after its range changed")
-        implicit = type(message) is CommitRequest and message.txn_id not in self._outcomes
+        implicit = isinstance(message, CommitRequest) and message.txn_id not in self._outcomes
         if implicit and not message.chunk_count and not dict(message.writes).keys() >= set(message.reads):
             self._committed_at_start_ts.add(message.txn_id)
         self._commits.append((message, response))
@@ -264,7 +264,7 @@ class MvccModel:
                 "record"
             )
         for message, response in self._commits:
-            if type(message) in (OnePhaseCommit, CommitRequest) and response.commit_ts > message.start_ts:
+            if isinstance(message, OnePhaseCommit | CommitRequest) and response.commit_ts > message.start_ts:
                 history.check_read_set_unchanged(message, response.commit_ts)
 
     def _check_versions(self, history: "_VersionHistory") -> None:

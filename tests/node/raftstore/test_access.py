@@ -11,6 +11,7 @@ from argosy.node.base import codec
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import DropReplica, Refused, TransferLeader
+from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -61,6 +62,7 @@ CLIENT_REQUESTS = {
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
+    *("EtcdWrite", "ExactCommit", "ExactCommitRequest"),
     *("PollWatches", "FindLeader"),
     *("GetAccessRules", "SetAccessRules"),
     *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),
@@ -100,7 +102,7 @@ NODE_REQUESTS = {
     ),
     *("DiskReport", "FindGarbage", "GetDigest", "ReportComparison", "PutNodeVersions"),
 }
-JOIN = JoinCluster(bytes(16), "127.0.0.1:1")
+JOIN = JoinCluster(bytes(16), "127.0.0.1:1", (), CLUSTER_VERSIONS)
 
 
 def test_every_request_is_assigned_to_clients_or_to_nodes() -> None:

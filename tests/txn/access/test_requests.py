@@ -13,12 +13,12 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.audit import LINES_MAX, PERMISSION_DENIED
 from argosy.node.raftstore.proxy import ProxyRequest
-from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SetAccessRules, User
 from argosy.txn.access.authority import NodeAuthority
-from argosy.txn.access.rights import LEASE_OWNER_SHIFT, Rights
-from argosy.txn.leases.records import attachment_key, record_range_key
+from argosy.txn.access.rights import Rights
+from argosy.txn.leases.records import LEASE_OWNER_SHIFT, attachment_key, record_range_key
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
 from argosy.txn.requests.read import ReadRequest, ScanRequest
@@ -37,7 +37,8 @@ KEYS = {
     COORDINATION_SPACE + b"lock/app/x\x00": (READERS | {"app_writer", "app_reader"}, WRITERS | {"app_writer"}),
     USER_SPACE + b"app0": (READERS, WRITERS),
     SQL_SPACE + b"app/k": (READERS | {"sql_writer", "sql_reader"}, WRITERS | {"sql_writer"}),
-    b"\x40app/k": (READERS, WRITERS),
+    ETCD_SPACE + b"app/k": (READERS | {"app_reader", "app_writer"}, WRITERS | {"app_writer"}),
+    b"\x50app/k": (READERS, WRITERS),
     SYSTEM_SPACE + b"app/k": (ADMINS, ADMINS),
 }
 FOR_ANY_USER = {
@@ -85,6 +86,8 @@ def commits_of(reads, spans, writes):
     return [
         make("OnePhaseCommit", ID, 1, 1, 1, reads, spans, writes),
         make("CommitRequest", ID, 1, 1, 1.0, 0, reads, spans, writes),
+        make("ExactCommit", ID, 1, 1, 1, reads, spans, writes),
+        make("ExactCommitRequest", ID, 1, 1, 1.0, 0, reads, spans, writes),
         make("CommitChunk", ID, 0, reads, spans, writes),
     ]
 
@@ -113,6 +116,9 @@ def key_cases():
     owners, row = WRITERS | {"app_writer"}, COORDINATION_SPACE + attachment_key(LEASE, KEY)
     return [
         *cases,
+        (make("EtcdWrite", ID, 1, ETCD_SPACE + KEY[1:], b"v", ()), owners),
+        (make("EtcdWrite", ID, 1, ETCD_SPACE + SECRET[1:], None, ()), WRITERS),
+        (make("Put", ID, 1, ETCD_SPACE, b"compacted"), WRITERS),
         (ScanRequest(KEY, SECRET, 0, 1, 0, False), READERS),
         (make("GrantLease", ID, 1, LEASE, 5000), owners),
         (make("KeepLeasesAlive", (LEASE,), True), owners),

@@ -21,7 +21,15 @@ from argosy.txn.protocol.errors import (
     Unavailable,
     VersionMismatch,
 )
-from argosy.txn.protocol.replies import Added, Committed, ConditionFailed, ReadResponse, StartTsTooOld, TxnAborted
+from argosy.txn.protocol.replies import (
+    Added,
+    Committed,
+    ConditionFailed,
+    OnePhaseRejected,
+    ReadResponse,
+    StartTsTooOld,
+    TxnAborted,
+)
 from argosy.txn.protocol.ticket import Ticket
 from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.read import ReadRequest
@@ -44,14 +52,14 @@ class AutocommitWriter:
 
     def put_if(self, key: bytes, value: bytes | None, version: int, timeout: float) -> Coro[int]:
         """Write or delete a key if it has `version`, and return the commit timestamp. Raises VersionMismatch."""
-        reply = yield from self._write(lambda txn_id, ts: ConditionalPut(txn_id, ts, key, value, version), timeout)
+        reply = yield from self.write(lambda txn_id, ts: ConditionalPut(txn_id, ts, key, value, version), timeout)
         if type(reply) is ConditionFailed:
             raise VersionMismatch(reply.value, reply.version)
         return int(reply.commit_ts)
 
     def add(self, key: bytes, amount: int, timeout: float) -> Coro[int]:
         """Add to a counter and return its new value. Raises NotACounter."""
-        reply = yield from self._write(lambda txn_id, ts: Add(txn_id, ts, key, amount), timeout)
+        reply = yield from self.write(lambda txn_id, ts: Add(txn_id, ts, key, amount), timeout)
         if type(reply) is not ConditionFailed:
             return int(reply.total)
         current = parse_counter(reply.value)
@@ -62,8 +70,8 @@ class AutocommitWriter:
             )
         raise NotACounter(f"cannot add {amount} to key {key[1:]!r}: {current + amount} does not fit in 64 bits")
 
-    def _write(self, make_message: Callable[[bytes, int], Any], timeout: float) -> Coro[Any]:
-        """Send a conditional put or an add, and look up its outcome if that is unknown. Returns the final reply."""
+    def write(self, make_message: Callable[[bytes, int], Any], timeout: float) -> Coro[Any]:
+        """Send a conditional command, and look up its outcome if that is unknown. Returns the final reply."""
         router = self._router
         for _ in range(CONDITIONAL_TRIES):
             if router.is_timestamp_stale and (yield from router.get_timestamps(1, timeout)) is None:
@@ -96,7 +104,7 @@ class AutocommitWriter:
         return (yield from self.send_with_retry(message, result, timeout))
 
     def send_with_retry(self, message: Any, result: SendResult, timeout: float) -> Coro[Any]:
-        """Send an autocommit write until it has a final reply: Committed, Added or ConditionFailed.
+        """Send an autocommit write until it has a final reply: Committed, Added, ConditionFailed or OnePhaseRejected.
 
         `result` counts the attempts that the caller has made. Raises Aborted, OutcomeUnknown or Unavailable.
         """
@@ -126,7 +134,7 @@ class AutocommitWriter:
             match result.reply:
                 case Committed() | Added():
                     return result.reply
-                case ConditionFailed() | StartTsTooOld():
+                case ConditionFailed() | OnePhaseRejected() | StartTsTooOld():
                     # An unanswered attempt may have been applied, or could still be (rules F3 and K3).
                     if result.ambiguous:
                         return (yield from self._roll_back(message, timeout)) or result.reply
@@ -160,7 +168,8 @@ class AutocommitWriter:
         return Added(commit_ts, int(reply.values[0] or 0)) if type(reply) is ReadResponse else None
 
     def _observe(self, reply: Any) -> None:
-        self._router.observe_timestamp(reply.read_ts if type(reply) is ConditionFailed else reply.commit_ts)
+        if type(reply) is not OnePhaseRejected:
+            self._router.observe_timestamp(reply.read_ts if type(reply) is ConditionFailed else reply.commit_ts)
 
 
 def check_version(version: object) -> int:

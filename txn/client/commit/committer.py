@@ -16,6 +16,7 @@ from argosy.node.base.coroutine import Coro, Send, Sleep
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, Refused
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -24,6 +25,7 @@ from argosy.txn.protocol.commit_request import (
     CommitChunk,
     CommitRequest,
     ConflictKeyResponse,
+    ExactCommitRequest,
     GetConflictKey,
 )
 from argosy.txn.protocol.config import (
@@ -58,7 +60,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.protocol.ticket import Ticket
 from argosy.txn.requests.read import CheckTxnStatus, QueryIntent
 from argosy.txn.requests.resolve import RollbackKey
-from argosy.txn.requests.write import OnePhaseCommit
+from argosy.txn.requests.write import ExactCommit, OnePhaseCommit
 
 ONE_PHASE_BYTES_MAX = 3 << 20  # A larger transaction uses two-phase commit even within one range.
 ONE_PHASE_KEYS_MAX = 20_000  # Likewise, because each replica applies a one-phase commit in a single step.
@@ -124,10 +126,15 @@ class CommitSet:
         """The whole seconds that the coordinator may need to refresh the scanned rows."""
         return float(self.scanned_rows // REFRESH_ROWS_PER_SECOND)
 
+    @property
+    def is_exact(self) -> bool:
+        """Whether it writes to the etcd key space, where each commit needs a timestamp of its own (rule G1)."""
+        return self.writes[-1][0] >= ETCD_SPACE and ETCD_SPACE in {key[:1] for key, _ in self.writes}
+
     def request(self, txn_id: bytes, timeout: float, chunks: Sequence["ChunkData"]) -> CommitRequest:
         """Return the request for a coordinator, which carries the last of the chunks."""
         reads, spans, writes = chunks[-1]
-        return CommitRequest(
+        return (ExactCommitRequest if self.is_exact else CommitRequest)(
             txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1, reads, spans, writes, self.min_commit_ts
         )
 
@@ -218,8 +225,9 @@ class TxnCommitter:
         min_commit_ts, contended = commit_set.min_commit_ts or start_ts, False
         reads, spans, writes = commit_set.reads, commit_set.spans, commit_set.writes
         rpc_timeout, conflict_key = write_timeout(len(writes)), first if len(writes) == 1 else None
+        command = ExactCommit if commit_set.is_exact else OnePhaseCommit
         while True:
-            message = OnePhaseCommit(txn_id, start_ts, commit_set.priority, min_commit_ts, reads, spans, writes)
+            message = command(txn_id, start_ts, commit_set.priority, min_commit_ts, reads, spans, writes)
             remaining = deadline - router.now()
             result = yield from router.call(
                 first, message, remaining, result=result, follow_range_change=False, rpc_timeout=rpc_timeout

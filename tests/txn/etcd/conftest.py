@@ -1,0 +1,29 @@
+"""A simulated node whose etcd keys lie in three ranges, apart from the records of their leases."""
+
+import pytest
+
+import argosy.testing
+from argosy.node.protocol.messages import Done
+from argosy.ranges.base.keys import ETCD_SPACE
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.txn.etcd.store import EtcdStore
+
+
+@pytest.fixture
+def cluster():
+    with argosy.testing.cluster(nodes=1, seed=1) as opened:
+        database = opened.database
+        for key in (b"", b"c", b"m"):
+            while database.runner.run(database.router.call_pd(AdminSplit(ETCD_SPACE + key), 10.0)) != Done():
+                opened.run_for(0.5)
+        yield opened
+
+
+@pytest.fixture
+def run(cluster):
+    return cluster.database.runner.run
+
+
+@pytest.fixture
+def store(cluster):
+    return EtcdStore(cluster.database._core)

@@ -38,6 +38,9 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "sortedcontainers": ("node/*", "ranges/*", "txn/*", "sql_lite_frontend/storage/*", "argosy/testing/*"),
     "structlog": ("argosy/gateway/base/log.py",),
     "hypercorn": ("argosy/gateway/base/server.py",),
+    "h11": ("argosy/gateway/rpc/http1.py",),
+    "hpack": ("argosy/gateway/rpc/http2.py",),
+    "google": ("argosy/gateway/rpc/*", "argosy/gateway/etcd/schema.py"),
     "prometheus_client": ("argosy/gateway/http/metrics.py",),
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
@@ -70,7 +73,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "select": ("node/storage/state/writer_client.py", "bench/harness/wire/load_generator.py"),
     "selectors": ("node/transport/transport.py", "node/transport/sockets.py", "bench/*"),
-    "http": ("argosy/api/coordination/recipes/checks.py", "bench/*"),
+    "http": ("argosy/api/coordination/recipes/checks.py", "argosy/gateway/rpc/*", "bench/*"),
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (

@@ -4,6 +4,7 @@ from typing import Final
 
 from argosy.node.base.spans import Span
 from argosy.ranges.base.keys import COORDINATION_SPACE, SYSTEM_SPACE
+from argosy.txn.etcd.members import URLS_END, URLS_START
 from argosy.txn.gc.holds import HOLDS_END, HOLDS_START
 from argosy.txn.gc.safe_point import SAMPLES_KEY
 from argosy.txn.leases.records import ATTACHMENTS_END, ATTACHMENTS_START, RECORDS_END, RECORDS_START
@@ -11,6 +12,7 @@ from argosy.txn.leases.records import ATTACHMENTS_END, ATTACHMENTS_START, RECORD
 # The rows that describe only the cluster that holds them, in key order.
 NOT_BACKED_UP: Final = (
     (SYSTEM_SPACE + HOLDS_START, SYSTEM_SPACE + HOLDS_END),
+    (SYSTEM_SPACE + URLS_START, SYSTEM_SPACE + URLS_END),
     (SYSTEM_SPACE + SAMPLES_KEY, SYSTEM_SPACE + SAMPLES_KEY + b"\x00"),
     (COORDINATION_SPACE + RECORDS_START, COORDINATION_SPACE + RECORDS_END),
 )

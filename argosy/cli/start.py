@@ -37,7 +37,14 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.gc_tuning import GcTuner
 from argosy.node.drivers.trio import TrioDriver
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
-from argosy.node.transport.address import is_ip_literal, is_loopback, parse_address, parse_address_list
+from argosy.node.transport.address import (
+    format_address,
+    is_ip_literal,
+    is_loopback,
+    is_wildcard,
+    parse_address,
+    parse_address_list,
+)
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.txn.protocol.config import retention_for
@@ -90,6 +97,13 @@ RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
     help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
 )
 @click.option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console at this address.")
+@click.option("--etcd-listen", "etcd", metavar="HOST:PORT", help="Serve etcd's v3 API at this address.")
+@click.option(
+    "--etcd-advertise",
+    metavar="HOST:PORT",
+    help="Tell etcd's clients to reach this node at this address. The default is --etcd-listen, with the node's own "
+    "host in place of a wildcard.",
+)
 @click.option("--log-json", is_flag=True, help="Write the log as JSON lines.")
 def start_command(**options: Any) -> None:
     """Run a node until SIGINT or SIGTERM.
@@ -112,6 +126,7 @@ def run(
     insecure: bool,
     retention_seconds: float,
     log_json: bool,
+    etcd_advertise: str | None = None,
     **gateway_addresses: str | None,
 ) -> None:
     """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop.
@@ -121,6 +136,7 @@ def run(
     host, _ = parse_address(listen)
     if tls_dir is None and not insecure and is_ip_literal(host) and not is_loopback(host):
         raise AddressError(f"other machines can reach {listen}; pass --tls-dir, or --insecure to run without TLS")
+    _check_etcd_advertise(etcd_advertise, gateway_addresses.get("etcd"))
     seeds = [] if join is None else parse_address_list(join)
     parsed_labels = tuple(map(_parse_label, labels))
     options = NodeOptions(
@@ -135,13 +151,32 @@ def run(
         join_seconds=inf,
     )
     with node_log(log_json) as log, open_listeners(gateway_addresses, insecure or tls_dir is not None) as listeners:
-        _run_node(options, seeds, log, partial(_run_gateway, options, listeners, gateway_addresses, log_json, log))
+        run_gateway = partial(_run_gateway, options, listeners, gateway_addresses, etcd_advertise, log_json, log)
+        _run_node(options, seeds, log, run_gateway)
+
+
+def _check_etcd_advertise(advertise: str | None, listen: str | None) -> None:
+    if advertise is None:
+        return
+    if listen is None:
+        raise click.UsageError("--etcd-advertise needs --etcd-listen")
+    host, port = parse_address(advertise)
+    if is_wildcard(host) or not port or "/" in host:
+        raise AddressError(f"clients cannot connect to --etcd-advertise {advertise}; give a real HOST:PORT")
+
+
+def _etcd_url(options: NodeOptions, node: LocalNode, listen: str, port: int, advertise: str | None) -> str:
+    """Return the URL that the member list gives for this node. `port` is the bound one."""
+    host = parse_address(listen)[0]
+    address = advertise or format_address(parse_address(node.address)[0] if is_wildcard(host) else host, port)
+    return f"{'http' if options.tls_dir is None else 'https'}://{address}"
 
 
 def _run_gateway(
     options: NodeOptions,
     listeners: Listeners,
     addresses: dict[str, str | None],
+    etcd_advertise: str | None,
     log_json: bool,
     log: Any,
     node: LocalNode,
@@ -152,6 +187,8 @@ def _run_gateway(
     log.info("starting the gateway", **bound_addresses(listeners))
     if "http" in listeners:
         monitoring_of(node.store).start()  # The first scrape then covers the node's whole life.
+    etcd = addresses.get("etcd")
+    etcd_url = _etcd_url(options, node, etcd, listeners["etcd"].getsockname()[1], etcd_advertise) if etcd else ""
     config = GatewayConfig(
         node=node.identity.node,
         node_address=local_address(node.listen_address),
@@ -162,6 +199,9 @@ def _run_gateway(
         log_json=log_json,
         listeners={name: listener.fileno() for name, listener in listeners.items()},
         hosts=[parse_address(address)[0] for address in addresses.values() if address is not None],
+        incarnation=node.identity.incarnation,
+        cluster_id=int.from_bytes(node.identity.cluster[:8]) >> 1,
+        etcd_url=etcd_url,
     )
     return running_gateway(config, log)
 

@@ -53,9 +53,14 @@ def parse_verifier(text: str) -> Verifier:
 
 def derive_verifier(password: bytes, salt: bytes, iterations: int = ITERATIONS) -> Verifier:
     """Return the verifier of a password. `salt` must be random."""
-    salted = hashlib.pbkdf2_hmac("sha256", _prepare(password), salt, iterations)
-    client_key, server_key = hmac.digest(salted, b"Client Key", "sha256"), hmac.digest(salted, b"Server Key", "sha256")
+    client_key, server_key = derive_keys(password, salt, iterations)
     return Verifier(iterations, salt, hashlib.sha256(client_key).digest(), server_key)
+
+
+def derive_keys(password: bytes, salt: bytes, iterations: int) -> tuple[bytes, bytes]:
+    """Return the client key, whose hash is the stored key, and the server key."""
+    salted = hashlib.pbkdf2_hmac("sha256", _prepare(password), salt, iterations)
+    return hmac.digest(salted, b"Client Key", "sha256"), hmac.digest(salted, b"Server Key", "sha256")
 
 
 def _prepare(password: bytes) -> bytes:

@@ -2,6 +2,7 @@
 
 import errno
 import socket
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,14 +19,15 @@ HTTP_PORT_OFFSET = 100  # A node serves HTTP this far above its own port, if tha
 
 @dataclass(frozen=True, slots=True)
 class NodePlan:
-    """One node to start. In a new cluster, `number` becomes its node id."""
+    """One node to start. In a new cluster, `number` becomes its node id. `gateways` has an address by protocol."""
 
     number: int
     directory: Path
     listen: str
+    gateways: Mapping[str, str]
 
 
-def plan_nodes(root: Path, count: int | None, first_port: int) -> list[NodePlan]:
+def plan_nodes(root: Path, count: int | None, first_port: int, gateway_ports: Mapping[str, int] = {}) -> list[NodePlan]:
     """Return the nodes in the order in which they must start. Raises `ClickException` if they cannot run.
 
     Nodes that already belong to the cluster come first. A new node needs their quorum to join, and would create a
@@ -46,10 +48,20 @@ def plan_nodes(root: Path, count: int | None, first_port: int) -> list[NodePlan]
             f"{root} holds a cluster of {len(members)} nodes; omit --nodes, or use another directory"
         )
     numbers = [*members, *(number for number in range(1, NODES_MAX + 1) if number not in members)][:count]
+    listen = _addresses(numbers, first_port, "--port")
+    gateways = {name: _addresses(numbers, first, f"--{name}-port") for name, first in gateway_ports.items()}
+    return [
+        NodePlan(number, _directory(root, number), listen[number], {name: gateways[name][number] for name in gateways})
+        for number in numbers
+    ]
+
+
+def _addresses(numbers: list[int], first_port: int, option: str) -> dict[int, str]:
+    """Return consecutive addresses by node number. Raises `ClickException` unless they are free."""
     ports = {number: first_port and first_port + index for index, number in enumerate(sorted(numbers))}
     for port in ports.values():
-        _require_free(port)
-    return [NodePlan(number, _directory(root, number), format_address(HOST, ports[number])) for number in numbers]
+        _require_free(port, option)
+    return {number: format_address(HOST, port) for number, port in ports.items()}
 
 
 def http_address(plan: NodePlan) -> str:
@@ -67,10 +79,10 @@ def _directory(root: Path, number: int) -> Path:
     return root / f"node{number}"
 
 
-def _require_free(port: int) -> None:
+def _require_free(port: int, option: str = "--port") -> None:
     """Raise `ClickException` if a node could not listen on the port, so that no node starts in vain."""
     if port > PORT_MAX:
-        raise click.ClickException(f"the nodes would need ports above {PORT_MAX}; pass a lower --port")
+        raise click.ClickException(f"the nodes would need ports above {PORT_MAX}; pass a lower {option}")
     try:
         socket.create_server((HOST, port)).close()
     except OSError as error:
@@ -79,4 +91,4 @@ def _require_free(port: int) -> None:
             if error.errno == errno.EADDRINUSE
             else f"cannot be used: {error.strerror};"
         )
-        raise click.ClickException(f"port {port} {problem} pass another --port (0 picks free ports)") from error
+        raise click.ClickException(f"port {port} {problem} pass another {option} (0 picks free ports)") from error

@@ -58,6 +58,11 @@ def console_lines(addresses: Sequence[str]) -> list[str]:
     return [f"Console: {first}" + (f" (also at {', '.join(others)})" if others else ""), f"Metrics: {first}metrics"]
 
 
+def etcd_lines(addresses: Sequence[str]) -> list[str]:
+    """Return how to reach the etcd gateways at these addresses, if there are any."""
+    return [f"etcd:    etcdctl --endpoints {','.join(addresses)} member list"] if addresses else []
+
+
 def format_exit(status: int) -> str:
     """Describe how a process ended, given its `returncode`."""
     if status >= 0:

@@ -39,17 +39,17 @@ class NodeProcess:
     process: trio.Process
     serving: trio.Event = field(default_factory=trio.Event)
     address: str = ""
-    http_address: str = ""
+    gateways: dict[str, str] = field(default_factory=dict)  # the bound address of each protocol
     error: str = ""
 
 
-async def run_cluster(count: int | None, data: Path | None, port: int) -> str | None:
+async def run_cluster(count: int | None, data: Path | None, port: int, gateway_ports: dict[str, int]) -> str | None:
     """Run a cluster until a signal arrives. Returns the reason if it failed instead."""
     hangup = [] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]  # nohup ignores it.
     # The signals are caught first, so that none of them can prevent the removal of the temporary directory.
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM, *hangup) as signals, ExitStack() as stack:
         root = data or Path(stack.enter_context(TemporaryDirectory(prefix="argosy-dev-", ignore_cleanup_errors=True)))
-        plans = plan_nodes(root, count, port)
+        plans = plan_nodes(root, count, port, gateway_ports)
         storage = (
             f"The data is kept in {root}."
             if data
@@ -101,6 +101,7 @@ class Supervisor:
             command += [f"--data={plan.directory}", f"--listen={plan.listen}"]
             command += [f"--join={self._nodes[0].address}"] if self._nodes else []
             command += [f"--http={http_address(plan)}"] if PROTOCOLS["http"].is_installed else []
+            command += [f"{PROTOCOLS[name].option}={address}" for name, address in plan.gateways.items()]
             try:
                 process = await trio.lowlevel.open_process(
                     command, env=child_environment(), process_group=0,
@@ -133,7 +134,8 @@ class Supervisor:
             "The cluster is ready." if ready else "The cluster is running but not healthy; `argosy status` shows why.",
             *(f"  node {each.plan.number}   {each.address}   pid {each.process.pid}" for each in nodes),
             "",
-            *messages.console_lines([each.http_address for each in nodes if each.http_address]),
+            *messages.console_lines(_gateway_addresses(nodes, "http")),
+            *messages.etcd_lines(_gateway_addresses(nodes, "etcd")),
             "",
             "Use it from another terminal:",
             *messages.connection_lines([each.address for each in nodes]),
@@ -153,7 +155,7 @@ class Supervisor:
                     node.address = record["address"]
                     node.serving.set()
                 elif event == "starting the gateway":
-                    node.http_address = record["http"]
+                    node.gateways = {name: record[name] for name in PROTOCOLS if name in record}
                 elif event.startswith("Error: "):
                     node.error = event.removeprefix("Error: ")
                 messages.print_log(node.plan.number, record)
@@ -171,7 +173,7 @@ class Supervisor:
             self._fail(f"node {number} {ending}, and no node is left; see the log above")
         else:
             restart = shlex.join(["argosy", "start", "--data", str(node.plan.directory), "--listen", node.address])
-            restart += f" --http {node.http_address}" if node.http_address else ""
+            restart += "".join(f" {PROTOCOLS[name].option} {address}" for name, address in node.gateways.items())
             messages.print_notice(
                 f"Node {number} {ending}; {format_count(len(live), 'node')} still running. To restart it: {restart}"
             )
@@ -194,6 +196,10 @@ class Supervisor:
 
     def _live_nodes(self) -> list[NodeProcess]:
         return [each for each in self._nodes if each.process.returncode is None]
+
+
+def _gateway_addresses(nodes: list[NodeProcess], protocol: str) -> list[str]:
+    return [each.gateways[protocol] for each in nodes if protocol in each.gateways]
 
 
 async def _lines(stream: trio.abc.ReceiveStream) -> AsyncIterator[bytes]:

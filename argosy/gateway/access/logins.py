@@ -86,6 +86,10 @@ class Logins:
         assert self._follower is not None, "nothing follows the rules yet"
         return self._follower.rules
 
+    def current_rules(self) -> AccessRules | None:
+        """Return the result of `rules` if that needs no waiting, and otherwise None."""
+        return self._follower.rules if self._follower is not None and self._follower.is_current() else None
+
     def verifier(self, rules: AccessRules, name: str) -> Verifier:
         """Return a user's verifier. Without one, return a stand-in that is the same each time and accepts nothing."""
         user = rules.find(name)

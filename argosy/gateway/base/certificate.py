@@ -12,12 +12,14 @@ from argosy.node.transport.tls import file_signature
 class ServerCertificate:
     """The node's certificate as a TLS server presents it. Renewed files take effect for the next connection.
 
-    `end_point` is the channel binding data of the context that `context` returned last.
+    `end_point` is the channel binding data of the context that `context` returned last. With `clients`, a client may
+    present a certificate, which the cluster's authority must have signed.
     """
 
-    def __init__(self, directory: str, protocols: list[str]) -> None:
+    def __init__(self, directory: str, protocols: list[str], clients: bool = False) -> None:
         self._paths = [Path(directory, "node.crt"), Path(directory, "node.key")]
-        self._protocols = protocols
+        self._paths += [Path(directory, "ca.crt")] if clients else []
+        self._protocols, self._clients = protocols, clients
         self._signature = file_signature(self._paths)
         self._context = self._load()
 
@@ -25,6 +27,11 @@ class ServerCertificate:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.load_cert_chain(self._paths[0], self._paths[1])
         context.set_alpn_protocols(self._protocols)
+        if self._clients:
+            context.verify_mode = ssl.CERT_OPTIONAL
+            context.load_verify_locations(self._paths[2])
+            context.num_tickets = 0  # A resumed session would not check the certificate again.
+            context.options |= ssl.OP_NO_TICKET
         self.end_point = server_end_point(self._paths[0])
         return context
 

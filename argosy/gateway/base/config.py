@@ -9,7 +9,8 @@ class GatewayConfig:
     """The gateway's node, and how to serve.
 
     `node_address` reaches the node from this machine. `listeners` maps protocol names to inherited file descriptors,
-    and `hosts` has their hosts as the operator wrote them.
+    and `hosts` has their hosts as the operator wrote them. `etcd_url` is where clients reach the etcd listener, and
+    `cluster_id` is the start of the cluster's id, as a number.
     """
 
     node: int
@@ -21,6 +22,9 @@ class GatewayConfig:
     log_json: bool
     listeners: dict[str, int]
     hosts: list[str]
+    incarnation: int = 0
+    cluster_id: int = 0
+    etcd_url: str = ""
 
     def to_json(self) -> str:
         """Encode the settings for the child's command line. They contain no secrets."""

@@ -18,7 +18,10 @@ class GatewayProtocol:
     @property
     def is_installed(self) -> bool:
         """Whether the libraries of its extra are present."""
-        return all(map(find_spec, self.libraries))
+        try:
+            return all(map(find_spec, self.libraries))
+        except ModuleNotFoundError:  # The parent package of a library is missing.
+            return False
 
     def require_installed(self) -> None:
         """Raise NodeError unless the libraries of its extra are present."""
@@ -30,4 +33,5 @@ class GatewayProtocol:
 
 PROTOCOLS = {
     "http": GatewayProtocol("--http", "argosy.gateway.http.server", "http", ("hypercorn", "prometheus_client")),
+    "etcd": GatewayProtocol("--etcd-listen", "argosy.gateway.etcd.server", "etcd", ("google.protobuf", "h11", "hpack")),
 }

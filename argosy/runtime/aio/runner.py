@@ -66,8 +66,12 @@ class TaskRunner:
 
     def spawn(self, coroutine: Coro[Any]) -> None:
         """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
+        self.start(coroutine, lambda value, error: None)
+
+    def start(self, coroutine: Coro[T], done: DoneCallback) -> None:
+        """Start a coroutine without a task. `done` runs within a step, must not raise, and is dropped by a close."""
         if self._loop.stop_reason is None and self._host.is_current():
-            self._start(coroutine, lambda value, error: None)
+            self._start(coroutine, done)
 
     def close(self) -> None:
         """Stop the loop and fail the waiting calls. This does not wait, so a cancellation cannot interrupt it."""

@@ -1,0 +1,82 @@
+"""The server of `argosy start --etcd-listen`: gRPC, the JSON form of each method, `/version` and `/health`."""
+
+import socket
+from functools import partial
+from typing import Final
+
+import trio
+
+from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.base.context import Gateway
+from argosy.gateway.etcd.accounts import Accounts
+from argosy.gateway.etcd.cluster import VERSION, Cluster
+from argosy.gateway.etcd.context import Services
+from argosy.gateway.etcd.convert import Responses
+from argosy.gateway.etcd.dispatcher import Dispatcher
+from argosy.gateway.etcd.methods import JSON_PREFIXES
+from argosy.gateway.rpc import grpc
+from argosy.gateway.rpc.exchange import Exchange, Peer
+from argosy.gateway.rpc.json_calls import CONTENT_TYPE, encode_json
+from argosy.gateway.rpc.server import ALPN_PROTOCOLS, serve_rpc
+from argosy.gateway.rpc.status import Code
+
+HEALTH_CHECKS_MAX: Final = 1_000  # those that wait for the same answer
+
+
+class _Routes:
+    """The choice of a handler for each HTTP request."""
+
+    def __init__(self, services: Services, nursery: trio.Nursery) -> None:
+        self.dispatcher = Dispatcher(services, nursery)
+        self._cluster, self._nursery = services.cluster, nursery
+        self._health_checks = 0
+
+    def on_request(self, peer: Peer, exchange: Exchange) -> None:
+        """Answer a request, or give it a receiver."""
+        headers = exchange.headers
+        is_post, is_http2 = headers[b":method"] == b"POST", b":scheme" in headers
+        is_grpc = is_post and is_http2 and headers.get(b"content-type", b"").startswith(grpc.CONTENT_TYPE)
+        if is_grpc and b"origin" not in headers:
+            self.dispatcher.open_grpc(peer, exchange)
+            return
+        path = headers[b":path"].partition(b"?")[0]
+        refuse = partial(_refuse, exchange)
+        if b"origin" in headers:  # Any web page can make a browser send a POST to this machine.
+            refuse(403, Code.PERMISSION_DENIED, "argosy: requests from web pages are not accepted")
+        elif path == b"/version":
+            exchange.reply(200, CONTENT_TYPE, encode_json({"etcdserver": VERSION, "etcdcluster": VERSION}))
+        elif path == b"/health" and self._health_checks < HEALTH_CHECKS_MAX:
+            self._health_checks += 1
+            self._nursery.start_soon(self._check_health, exchange)
+        elif path == b"/health":
+            refuse(429, Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+        elif not path.startswith(JSON_PREFIXES):
+            refuse(404, Code.NOT_FOUND, "Not Found")
+        elif is_post:
+            self.dispatcher.open_json(peer, exchange, path)
+        else:
+            refuse(405, Code.UNIMPLEMENTED, "Method Not Allowed")
+
+    async def _check_health(self, exchange: Exchange) -> None:
+        problem = await self._cluster.problem.get()
+        self._health_checks -= 1
+        body = encode_json({"health": "false" if problem else "true", "reason": problem})
+        exchange.reply(503 if problem else 200, CONTENT_TYPE, body)
+
+
+def _refuse(exchange: Exchange, status: int, code: int, text: str) -> None:
+    exchange.reply(status, CONTENT_TYPE, encode_json({"error": text, "code": code, "message": text}))
+
+
+async def serve(gateway: Gateway, listener: socket.socket) -> None:
+    """Serve until cancelled."""
+    config, accounts = gateway.config, Accounts(gateway)
+    responses = Responses(config.node, config.cluster_id)
+    services = Services(gateway, accounts, Cluster(gateway, accounts.unlimited.store), responses)
+    certificate = None if config.tls_dir is None else ServerCertificate(config.tls_dir, ALPN_PROTOCOLS, clients=True)
+    async with trio.open_nursery() as nursery:
+        routes = _Routes(services, nursery)
+        nursery.start_soon(services.cluster.publish)
+        nursery.start_soon(services.cluster.monitor_leader)
+        nursery.start_soon(routes.dispatcher.sweep)
+        await serve_rpc(listener, certificate, routes.on_request)

@@ -5,15 +5,17 @@ import re
 import shutil
 from pathlib import Path
 
-from argosy.node.storage.disk.data_dir import FORMAT_VERSION
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, WIRE_VERSIONS
+from argosy.node.storage.disk.data_dir import EARLIER_FORMATS, FORMAT_VERSION
 from tests.mutants.mutant import PACKAGES, ROOT
 
-NEW_COMMAND = """
+CURRENT, NEXT = CLUSTER_VERSIONS.highest, CLUSTER_VERSIONS.highest + 1
+NEW_COMMAND = f"""
 
 class SetSplitLoad(PdCommand, Message, frozen=True, tag=9_441):
     split_load: int
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = 2
+    since: ClassVar[int] = {NEXT}
 """
 NEW_HANDLER = """
 from argosy.ranges.placement.protocol.messages import SetSplitLoad
@@ -28,11 +30,13 @@ def build(directory: Path) -> Path:
     """Write the next release to `directory`, and return that."""
     for package in set(PACKAGES) - {"tests"}:
         shutil.copytree(ROOT / package, directory / package, symlinks=True)
-    for name in ("WIRE_VERSIONS", "CLUSTER_VERSIONS"):
-        _replace(directory / "node/protocol/versions.py", f"^{name}: .*", f"{name} = VersionRange(1, 2)")
+    for name, (lowest, highest) in (("WIRE_VERSIONS", WIRE_VERSIONS), ("CLUSTER_VERSIONS", CLUSTER_VERSIONS)):
+        _replace(
+            directory / "node/protocol/versions.py", f"^{name}: .*", f"{name} = VersionRange({lowest}, {highest + 1})"
+        )
     data_dir = directory / "node/storage/disk/data_dir.py"
     _replace(data_dir, "^FORMAT_VERSION = .*", f"FORMAT_VERSION = {FORMAT_VERSION + 1}")
-    _replace(data_dir, "^EARLIER_FORMATS: .*", f"EARLIER_FORMATS = {{1: {FORMAT_VERSION}}}")
+    _replace(data_dir, "^EARLIER_FORMATS: .*", f"EARLIER_FORMATS = {EARLIER_FORMATS | {CURRENT: FORMAT_VERSION}}")
     _replace(directory / "node/transport/handshake.py", r"hello.wire_versions.highest\),", r'\g<0> "more",')
     messages = directory / "ranges/placement/protocol/messages.py"
     _replace(messages, r"\Z", NEW_COMMAND)

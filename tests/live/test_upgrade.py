@@ -18,6 +18,7 @@ from argosy.cli import main
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.upgrade import HoldUpgrade
 from tests.live import next_release
+from tests.live.next_release import CURRENT, NEXT
 from tests.mutants.mutant import ROOT
 
 ACCOUNTS = [f"{half}/{number}" for half in "az" for number in range(3)]
@@ -68,7 +69,7 @@ class MixedCluster(ProcessCluster):
         """Restart a node from another source tree, and wait until the cluster knows its release."""
         node = next(each.node for each in self.nodes() if each.address == self.addresses[slot - 1])
         self.stop(slot)
-        self.source, highest = source, 1 if source == ROOT else 2
+        self.source, highest = source, CURRENT if source == ROOT else NEXT
         self.restart(slot)
         wait_for("its report", lambda: dict(self.request(GetClusterStatus()).upgrade.nodes)[node].highest == highest)
         self.wait_healthy(3)
@@ -135,23 +136,28 @@ def test_rolling_upgrade_with_a_rollback(tmp_path, new):
         cluster.cli("split", "m")
         with argosy.connect(cluster.address()) as db, transfers(db) as check_progress:
             assert "held" in cluster.cli("upgrade", "hold")
-            assert cluster.run_new_client(new).startswith("1 a node runs an older release of Argosy than this client")
+            assert cluster.run_new_client(new).startswith(f"{CURRENT} a node runs an older release of Argosy than")
             for slot in (1, 2, 3):
                 assert ("mixed releases" in cluster.cli("status")) == (slot > 1)
                 cluster.roll(slot, new)
                 check_progress()
-            assert cluster.run_new_client(new).startswith("1 SetSplitLoad needs cluster version 2, but the cluster")
+            assert cluster.run_new_client(new).startswith(f"{CURRENT} SetSplitLoad needs cluster version {NEXT}, but")
 
             node = cluster.roll(2, ROOT)
             cluster.cli("move", "1", str(node))
             check_progress()
-            assert f"do not support cluster version 2: {node};" in cluster.cli("upgrade", "finalize", status=1)
+            assert f"do not support cluster version {NEXT}: {node};" in cluster.cli("upgrade", "finalize", status=1)
             shown = json.loads(cluster.cli("upgrade", "status", "--json"))
-            assert (shown["version"], shown["available"], shown["held"], shown["outdated"]) == (1, 2, True, [node])
+            assert (shown["version"], shown["available"], shown["held"], shown["outdated"]) == (
+                CURRENT,
+                NEXT,
+                True,
+                [node],
+            )
             cluster.roll(2, new)
 
-            assert json.loads(cluster.cli("upgrade", "finalize", "--json"))["version"] == 2
-            assert cluster.run_new_client(new) == "2 Done()\n"
+            assert json.loads(cluster.cli("upgrade", "finalize", "--json"))["version"] == NEXT
+            assert cluster.run_new_client(new) == f"{NEXT} Done()\n"
             assert cluster.request(GetClusterStatus()).settings.split_load == 123_456
             check_progress()
 
@@ -167,18 +173,18 @@ def test_rolling_upgrade_with_a_rollback(tmp_path, new):
             assert "differ" not in cluster.cli("check")
 
             db.backup(tmp_path / "backup", throttle=False)
-            with pytest.raises(argosy.BackupError, match="the backup is of cluster version 2"):
+            with pytest.raises(argosy.BackupError, match=f"the backup is of cluster version {NEXT}"):
                 argosy.restore(tmp_path / "backup", tmp_path / "restored")
 
 
 def test_embedded_directory_rises_when_the_next_release_opens_it(tmp_path, new):
     with argosy.open(tmp_path / "old") as db:
-        assert db.cluster_version() == 1
-    program = """
+        assert db.cluster_version() == CURRENT
+    program = f"""
 import sys, argosy
 with argosy.open(sys.argv[1]) as old, argosy.open(sys.argv[2]) as fresh:
-    assert fresh.cluster_version() == 2
-    while old.cluster_version() < 2:
+    assert fresh.cluster_version() == {NEXT}
+    while old.cluster_version() < {NEXT}:
         old["key"] = "value"
 """
     result = run_python(new, "-c", program, tmp_path / "old", tmp_path / "fresh")

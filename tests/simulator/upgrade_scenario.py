@@ -9,13 +9,13 @@ from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Sleep
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import Done, Refused
-from argosy.node.protocol.versions import VersionRange, incompatibility
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionRange, incompatibility
 from argosy.ranges.placement.protocol.requests import PdCommand
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, HoldUpgrade
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 
-OLD, NEW = VersionRange(1, 1), VersionRange(1, 2)
+OLD, NEW = CLUSTER_VERSIONS, VersionRange(CLUSTER_VERSIONS.lowest, CLUSTER_VERSIONS.highest + 1)
 SECONDS = 14.0
 ROLLBACK_PROBABILITY = 0.5
 
@@ -23,11 +23,11 @@ ROLLBACK_PROBABILITY = 0.5
 class LaterCommand(PdCommand, Message, frozen=True, tag=9_440):
     """A command of the next version. The catalog has no handler, so `Refused` shows that it has passed the gate."""
 
-    since: ClassVar[int] = 2
+    since: ClassVar[int] = NEW.highest
 
 
 class UpgradeSimulation(Simulation):
-    """A simulation in which no catalog may reach version 2 while a member has the old release."""
+    """A simulation in which no catalog may reach the next version while a member has the old release."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, "bank", SECONDS, clients=2)
@@ -79,7 +79,7 @@ class UpgradeSimulation(Simulation):
             try:
                 if type((yield from self._call(LaterCommand()))) is Refused:
                     if not self.has_risen:
-                        raise Violation("a command of version 2 passed the gate at version 1")
+                        raise Violation("a command of the next version passed the gate before the rise")
                     self.counts["accepted"] += 1
             except ClusterTooOld as error:
                 if had_risen:
@@ -89,14 +89,14 @@ class UpgradeSimulation(Simulation):
 
     def _check(self, node, replicas) -> None:
         for catalog in [each.machine for each in replicas if each.group_id == 0 and each.machine is not None]:
-            if catalog.versions.version == 1:
+            if catalog.versions.version <= OLD.highest:
                 continue
             if self.is_held:
                 raise Violation("the version rose although it was held")
             self.has_risen = True
             for member, _ in catalog.versions.status().nodes:
                 if self.cluster.nodes[member - 1].supported_versions == OLD:
-                    raise Violation(f"the cluster version is 2, but node {member} has the old release")
+                    raise Violation(f"the cluster version has risen, but node {member} has the old release")
 
 
 def rolling_upgrade(seed: int) -> Counter[str]:

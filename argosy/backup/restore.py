@@ -30,13 +30,15 @@ from argosy.backup.selection import RestoreTarget, select_target
 from argosy.backup.verify import checked_blocks
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
-from argosy.ranges.base.keys import MAX_KEY, SYSTEM_SPACE, format_range_key, is_valid_key
+from argosy.ranges.base.keys import ETCD_SPACE, MAX_KEY, SYSTEM_SPACE, format_range_key, is_valid_key
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestoreMarker
 from argosy.ranges.placement.protocol.messages import SetSettings
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.etcd.rows import restored_row
+from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.evaluation.export import Version
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
@@ -96,6 +98,7 @@ class Restore:
         self._repository, self._options, self._resources = Repository(source), options, resources
         self._attached = AttachedVersions(resources)
         self._floor = self._bytes_read = self._total_bytes = 0
+        self._has_etcd_keys = False
 
     def select(self) -> Job[None]:
         """Find the chain and the timestamp."""
@@ -119,6 +122,8 @@ class Restore:
 
     def _verify_block(self, blocks: Iterator[tuple[list[Version], int]]) -> int:
         (versions, size), (start, end) = next(blocks, ([], 0)), ATTACHMENTS
+        if versions and not self._has_etcd_keys and versions[-1][0] >= ETCD_SPACE:
+            self._has_etcd_keys = any(key[:1] == ETCD_SPACE for key, _, _ in versions)
         if versions and versions[0][0] < end and start <= versions[-1][0]:
             with file_errors("write", "a temporary file"):
                 for key, commit_ts, value in versions:
@@ -185,6 +190,8 @@ class Restore:
                 yield call_pd(database, SetRestoreMarker(marker, marker, 0))  # Another attempt may have taken over.
                 rows += yield database.with_keyspace(chunk[0]).bulk_load(chunk[1])
                 self._options.progress("restoring", done, self._total_bytes)
+        if self._has_etcd_keys:
+            yield _forget_etcd_history(EtcdStore(database))
         yield call_pd(database, SetRestoreMarker(marker, b"", 0))
         return RestoreInfo(target.chain[-1].number, target.timestamp, target.precision, rows)
 
@@ -209,10 +216,18 @@ class Restore:
                 system.add(version)
             elif key.startswith(SQL_CATALOG_PREFIX):
                 catalog.add(version)
+            elif key[:1] == ETCD_SPACE:
+                if key != ETCD_SPACE:  # That key holds the compacted revision, which `load` sets.
+                    yield key, version[1], restored_row(version[2] or b"", version[1])
             else:
                 yield version
         yield from catalog.read()
         yield from system.read()
+
+
+def _forget_etcd_history(store: EtcdStore) -> Coro[None]:
+    """Make etcd clients that hold a revision of the source list their keys again (rule G7)."""
+    yield from store.compact((yield from store.revision()))
 
 
 def _chunks(versions: Iterable[Version]) -> Iterator[Chunk]:

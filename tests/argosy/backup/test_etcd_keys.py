@@ -1,0 +1,35 @@
+"""The etcd keys after a restore."""
+
+import pytest
+
+import argosy
+from argosy.txn.etcd.errors import Compacted
+from argosy.txn.etcd.model import PutRequest, RangeRequest, WatchCreateRequest
+from argosy.txn.etcd.store import EtcdStore
+from argosy.txn.etcd.watch import EtcdWatch
+
+EVERYTHING = RangeRequest(b"\0", b"\0")
+
+
+def test_keys_keep_their_age_and_clients_must_list_again(tmp_path):
+    with argosy.open(":memory:") as db:
+        store, run = EtcdStore(db._core), db.runner.run
+        for key in (b"b", b"a", b"a"):
+            run(store.compact(run(store.put(PutRequest(key, key))).revision))
+        run(store.put(PutRequest(b"leased", lease=run(store.leases.grant(600, 7)).id)))
+        before = run(store.range(EVERYTHING))
+        db.backup(tmp_path / "backups")
+    with argosy.open(":memory:") as db:
+        db.restore(tmp_path / "backups")
+        store, run = EtcdStore(db._core), db.runner.run
+        after = run(store.range(EVERYTHING))
+        for old, new in zip(before.kvs[:2], after.kvs, strict=True):
+            assert before.revision < new.mod_revision < after.revision
+            new.mod_revision = old.mod_revision
+            assert new == old
+        assert run(store.leases.list_all()).leases == []
+        with pytest.raises(Compacted):
+            run(store.range(RangeRequest(b"a", revision=before.revision)))
+        watch = EtcdWatch(store, WatchCreateRequest(b"a", start_revision=before.revision + 1))
+        run(watch.open())
+        assert run(watch.next_response()).compact_revision > before.revision

@@ -9,6 +9,7 @@ sets_counters.py         grow-only sets and counters
 versions.py              reported outcomes and versions, compared with what was read
 ttl_leases.py            expiry of TTL leases, and the deletion of their keys
 watches.py               the changes that watches report, compared with the applied versions
+etcd.py                  etcd revisions, responses and events, compared with the applied versions
 locks.py                 mutual exclusion, order and fencing of locks, and the groups at a barrier
 queues.py                consumption of queue items, and the order of unique ids
 sql_ledger.py            consistency of the tables of the `sql` workload

@@ -6,7 +6,14 @@ from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.raft.membership import all_members
 from argosy.node.raft.messages import Role
 from argosy.node.replica.replica import Replica
-from argosy.ranges.base.keys import COORDINATION_SPACE, INTENT_KIND, RECORD_KIND, USER_SPACE, version_commit_ts
+from argosy.ranges.base.keys import (
+    COORDINATION_SPACE,
+    ETCD_SPACE,
+    INTENT_KIND,
+    RECORD_KIND,
+    USER_SPACE,
+    version_commit_ts,
+)
 from argosy.ranges.placement.protocol.admin import ListRanges, ListRangesResponse
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -35,13 +42,13 @@ RANGES_MAX = 1_000
 def write_to_every_range(router: Router, database: KvDatabase) -> Coro[bool]:
     """Write to every current range, by rewriting its first key with the value that it already has.
 
-    In the coordination key space a key's version has a meaning, so the unused key right after the first is taken.
+    In the coordination and etcd key spaces a version has a meaning, so the unused key right after the first is taken.
     """
     ranges = None
     while not isinstance(ranges, ListRangesResponse) or not ranges.ranges:
         ranges = yield from router.call_pd(ListRanges(USER_SPACE, RANGES_MAX), RECOVERY_TIMEOUT_SECONDS)
     starts = [max(each.descriptor.start, USER_SPACE) for each in ranges.ranges]
-    starts = [start + b"\x00" if start[:1] == COORDINATION_SPACE else start for start in starts]
+    starts = [start + b"\x00" if start[:1] in (COORDINATION_SPACE, ETCD_SPACE) else start for start in starts]
     yield from Gather(tuple(_rewrite_key(database.with_keyspace(start[:1]), start[1:] or b"\x00") for start in starts))
     return True
 

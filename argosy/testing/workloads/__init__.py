@@ -9,6 +9,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     counters    counters.py         increments in retried transactions; none is lost or applied twice
     crowd       contention.py       concurrent operations of every kind on a few keys; checked by the MVCC model
     cycle       cycle.py            dependent reads reorder a ring of pointers; every snapshot shows one ring
+    etcd        etcd.py             all etcd requests, leases and watches; revisions are unique and follow real time
     followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
     lists       list_append.py      reads, scans and appends over several lists; strictly serializable
     locks       recipes/            locks, semaphores and barriers; holders are exclusive, and paused ones are fenced
@@ -45,6 +46,12 @@ from argosy.testing.workloads.versions import VersionWorkload
 from argosy.testing.workloads.watches import WatchWorkload
 
 __all__ = ["WORKLOADS", "Workload"]
+
+
+def _create_etcd_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.etcd import EtcdWorkload
+
+    return EtcdWorkload(rng, clock)
 
 
 def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
@@ -91,4 +98,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-schema": _create_sql_schema_workload,
     "bulk": BulkWorkload,
     "backups": BackupWorkload,
+    "etcd": _create_etcd_workload,
 }

@@ -64,6 +64,7 @@ SQLSTATE_NAMES = {
     "42703": "undefined column",
     "42704": "undefined index",
     "42710": "duplicate constraint",
+    "42712": "duplicate alias",
     "42725": "ambiguous function",
     "42803": "grouping error",
     "42804": "type mismatch",

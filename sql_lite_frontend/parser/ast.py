@@ -22,6 +22,8 @@ from argosy.sql.parser.utility.session_ast import ShowSetting as ShowSetting
 from argosy.sql.parser.utility.session_ast import SubtransactionStmt as SubtransactionStmt
 from argosy.sql.parser.utility.session_ast import TransactionStmt as TransactionStmt
 
+GROUPING = "GROUPING"  # the name of the call for GROUPING(…), which is syntax and not a function
+
 
 @dataclass(frozen=True, slots=True)
 class Constant:
@@ -64,6 +66,14 @@ class Star:
     """A wildcard: `*` or `table.*`."""
 
     table: str
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class WholeRow:
+    """A row where it is converted to JSON: `table.*`, the expressions of ROW, or a name that may be a table's."""
+
+    reference: Star | Column | tuple[Any, ...]
     location: int = -1
 
 
@@ -274,6 +284,7 @@ class Select:
     distinct_on: tuple[Any, ...] = ()
     windows: tuple[tuple[str, Window], ...] = ()
     dialect: Dialect = Dialect.ARGOSY
+    grouping_sets: tuple[tuple[int, ...], ...] = ()  # for each set, the positions of its keys in `group_by`
 
 
 @dataclass(frozen=True, slots=True)

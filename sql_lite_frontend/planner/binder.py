@@ -1,6 +1,6 @@
 """The binder, which resolves the names in AST expressions, assigns types and reports type errors."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from argosy.sql.base.dialect import Dialect
@@ -27,6 +27,7 @@ from argosy.sql.planner.binding.coercion import (
 )
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
 from argosy.sql.planner.binding.site import Site, postgres_rules
+from argosy.sql.planner.binding.whole_rows import bind_whole_row
 
 __all__ = [
     "SPECIAL_FORMS",
@@ -41,6 +42,7 @@ __all__ = [
     "no_hook",
     "replace_with_fields",
     "require_boolean",
+    "spelling_of",
     "to_client_type",
     "unify_types",
 ]
@@ -50,6 +52,11 @@ BindHook = Callable[[Any], Expression | None]
 
 class _AnyCase(ast.Column):
     """A column reference whose names match regardless of case."""
+
+
+def spelling_of(column: ast.Column, candidates: Iterable[str]) -> str:
+    """Return the name that a column refers to. In Argosy's dialect, that may be a candidate in another case."""
+    return column.name if column.dialect is Dialect.POSTGRES else find_spelling(column.name, candidates)
 
 
 class Scope:
@@ -70,11 +77,17 @@ class Scope:
         self.hidden: set[Field] = set()
         self.tables: list[str] = []
         self.output_aliases: set[str] = set()
+        self.listed: Sequence[Field] = ()  # the columns of `*`, if their order is not that of `fields`
+        self.padded: set[str] = set()  # the tables that an outer join can replace by NULLs
 
     def add_table(self, table: str, fields: Sequence[Field]) -> None:
         """Add the columns of a table to the scope."""
         self.tables.append(table)
         self.fields += fields
+
+    def find_table(self, table: str) -> "Scope | None":
+        """Return the scope that has a table of exactly this name, if there is one."""
+        return self if table in self.tables else None
 
     def try_resolve(self, column: ast.Column) -> Expression | None:
         """Resolve a column here or in an outer scope, or return None. Raises 42702 if it is ambiguous."""
@@ -100,11 +113,17 @@ class Scope:
     def resolve(self, column: ast.Column) -> Expression:
         """Resolve a column. Raises 42703, 42702 or 42P01."""
         expression = self.try_resolve(column)
-        if expression is None and self._ignores_case:
+        if expression is None and self._ignores_case and column.dialect is Dialect.ARGOSY:
             expression = self.try_resolve(_AnyCase(column.table, column.name, column.location))
         if expression is not None:
             return expression
-        if column.table and find_spelling(column.table, self.tables) not in self.tables:
+        is_exact = column.dialect is Dialect.POSTGRES
+        if is_exact and not column.table and self.find_table(column.name):
+            hint = "select its columns, or convert it with to_json"
+            raise SqlError(
+                "0A000", f"the whole row of {column.name} is not supported as a value", column.location, hint
+            )
+        if column.table and not self.find_table(column.table if is_exact else find_spelling(column.table, self.tables)):
             raise SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
         name = f"{column.table}.{column.name}" if column.table else column.name
         hint = (
@@ -152,7 +171,7 @@ class Binder:
         match node:
             case ast.Constant(value, sql_type):
                 return Constant(value, sql_type, node.declared)
-            case ast.Column("", name) if name in CLOCK_KEYWORDS:
+            case ast.Column("", name) if name in CLOCK_KEYWORDS and node.dialect is Dialect.ARGOSY:
                 return self.scope.try_resolve(node) or self._bind_call(ast.Call(name, (), node.location))
             case ast.Column():
                 return self.scope.resolve(node)
@@ -173,6 +192,10 @@ class Binder:
             case ast.WindowCall():
                 message = "a window function is only allowed in SELECT and ORDER BY, and cannot be nested"
                 raise SqlError("42P20", message, node.location, "compute it in a subquery or a WITH query")
+            case ast.WholeRow():
+                return bind_whole_row(node, self)
+            case ast.Call(ast.GROUPING):
+                raise SqlError("42803", "GROUPING is only allowed in SELECT, HAVING and ORDER BY", node.location)
             case ast.Star():
                 raise SqlError("42601", "* cannot be used as a value", node.location)
         assert isinstance(node, ast.Call), f"unknown expression node: {node!r}"

@@ -5,13 +5,12 @@ from typing import Any
 
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import fit_numeric
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import assignment_cast
+from argosy.sql.planner.binder import assignment_cast, spelling_of
 from argosy.sql.planner.binding.coercion import fit_declared, to_client_type
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks
@@ -50,7 +49,7 @@ def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, .
 def column_position(table: Table, column: ast.Column) -> int:
     """Return the position of a column in `table`. Raises 42703 if it does not exist."""
     names = [each.name for each in table.visible_columns]
-    name = column.name if column.name in names else find_spelling(column.name, names)
+    name = column.name if column.name in names else spelling_of(column, names)
     if name in names:
         return names.index(name)
     raise SqlError("42703", f"column {column.name} does not exist in table {table.name}", column.location)

@@ -4,18 +4,20 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.lexical import find_spelling
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
     replace_with_fields,
+    spelling_of,
 )
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.from_clause import FromPlanner
 from argosy.sql.planner.query.generators import plan_recursive
+from argosy.sql.planner.query.grouping_sets import GroupingSets, with_nullable_keys
 from argosy.sql.planner.query.outputs import expand_stars, finish_query, output_field, output_names, resolve_ordinal
 from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
 from argosy.sql.planner.query.windows import WindowPlanner
@@ -42,15 +44,19 @@ class SelectPlanner:
         self._select = select
         self._outer_scope = outer_scope
         self._scope = QueryScope(outer_scope)
-        self._scope.output_aliases = {each.alias for each in select.outputs}
+        if select.dialect is Dialect.ARGOSY:  # In PostgreSQL's dialect, every output has an alias.
+            self._scope.output_aliases = {each.alias for each in select.outputs}
         self._row_binder = ClauseBinder(context, self._scope)
         aggregate_binder = AggregateBinder(self._row_binder, outer_scope)
+        self._group_keys: dict[Expression, Field] = {}
+        self._sets = GroupingSets(self._group_keys, self._row_binder.bind)
         self._group_binder = ClauseBinder(
-            context, self._scope, lambda node: self._windows.bind(node) or aggregate_binder.bind(node)
+            context,
+            self._scope,
+            lambda node: self._windows.bind(node) or aggregate_binder.bind(node) or self._sets.bind(node),
         )
         self._windows: WindowPlanner = WindowPlanner(context, select.windows, self._group_binder.bind)
         self._aggregates = aggregate_binder.aggregates
-        self._group_keys: dict[Expression, Field] = {}
         self._from = FromPlanner(context, self._scope, outer_scope)
         self._subquery_fields: list[Field] = []
 
@@ -62,21 +68,23 @@ class SelectPlanner:
             condition = self._row_binder.bind_condition(select.where)
             source = plan.Filter(self._row_binder.attach_applies(source), condition)
         outputs = expand_stars(select.outputs, self._scope)
-        for node in select.group_by:
-            key = self._row_binder.bind(
-                node if self._is_group_input(node, outputs) else self._resolve_output_ref(node, outputs)
-            )
-            self._group_keys.setdefault(key, output_field(key, "key"))
+        keys = [self._add_group_key(each, outputs) for each in select.group_by]
         self._group_binder.bound_subqueries |= self._row_binder.bound_subqueries
         expressions = [self._group_binder.bind(each.expression) for each in outputs]
         select, order, distinct_keys = self._bind_order(outputs)
         self._windows.allowed = False
         having = None if select.having is None else self._group_binder.bind_condition(select.having)
-        if not (select.group_by or self._aggregates or having is not None):
+        if not (keys or select.grouping_sets or self._aggregates or having is not None):
             source = self._windows.attach(self._group_binder.attach_applies(source), lambda each: each)
         else:
-            self._add_dependent_keys(*expressions, *order, having, *self._windows.inputs)
-            source = self._group_binder.attach_applies(self._group_by(self._row_binder.attach_applies(source)))
+            if not select.grouping_sets:
+                self._add_dependent_keys(*expressions, *order, having, *self._windows.inputs)
+            source = self._group_by(self._row_binder.attach_applies(source))
+            if select.grouping_sets or self._sets.calls:
+                source = self._sets.expand(
+                    source, [[keys[i] for i in each] for each in select.grouping_sets] or [source.keys]
+                )
+            source = self._group_binder.attach_applies(source)
             expressions = self._rebind_items(expressions, outputs)
             order = self._rebind_items(order, select.order_by)
             if having is not None and select.having is not None:
@@ -100,13 +108,13 @@ class SelectPlanner:
         if len(set(order[:count])) < len(keys):
             message = "ORDER BY must begin with the expressions of DISTINCT ON"
             raise SqlError("42P10", message, select.distinct_on[0].location, "order by other keys in an outer query")
-        appended = (ast.OrderByItem(keys[each], False, True) for each in missing)
+        appended = (ast.OrderByItem(keys[each], False, select.dialect is Dialect.ARGOSY) for each in missing)
         return replace(select, order_by=(*select.order_by, *appended)), order, count
 
     def _is_group_input(self, node: Any, outputs: list[ast.SelectItem]) -> bool:
         """Return whether a key of GROUP BY names a column of FROM: exactly, or in another case if no alias does."""
         if isinstance(node, ast.Column) and all(each.alias != node.name for each in outputs):
-            node = replace(node, name=find_spelling(node.name, (each.name for each in self._scope.fields)))
+            node = replace(node, name=spelling_of(node, (each.name for each in self._scope.fields)))
         return self._is_input_column(node)
 
     def _is_input_column(self, node: Any) -> bool:
@@ -120,13 +128,27 @@ class SelectPlanner:
             return outputs[position].expression
         if isinstance(node, ast.Column) and not node.table:
             aliases = () if self._is_input_column(node) else (each.alias for each in outputs)
-            name = find_spelling(node.name, aliases)
+            name = spelling_of(node, aliases)
             matches = [each for each in outputs if each.alias == name]
+            if (
+                self._select.dialect is Dialect.POSTGRES
+                and len(matches) > 1
+                and len({self._group_binder.bind(each.expression) for each in matches}) > 1
+            ):
+                raise SqlError("42702", f'"{name}" is ambiguous: several output columns have that name', node.location)
             if matches:
                 return matches[0].expression
         return node
 
     # -- groups ------------------------------------------------------------------------------------------------------
+
+    def _add_group_key(self, node: Any, outputs: list[ast.SelectItem]) -> Expression:
+        key = self._row_binder.bind(
+            node if self._is_group_input(node, outputs) else self._resolve_output_ref(node, outputs)
+        )
+        field = output_field(key, "key")
+        self._group_keys.setdefault(key, replace(field, nullable=True) if self._select.grouping_sets else field)
+        return key
 
     def _add_dependent_keys(self, *needed: Expression | None) -> None:
         """Also group by the needed columns of each table whose primary key is grouped: they are constant per group."""
@@ -166,9 +188,10 @@ class SelectPlanner:
             *self._aggregates.values(),
             *self._subquery_fields,
             *self._windows.results,
+            *self._sets.calls.values(),
         }
         for each in nodes.referenced_fields(rebound):
             if each not in group_fields:
                 message = f"column {each} is neither in GROUP BY nor inside an aggregate function"
                 raise SqlError("42803", message, location, "add it to GROUP BY, or aggregate it")
-        return rebound
+        return with_nullable_keys(rebound) if self._select.grouping_sets else rebound

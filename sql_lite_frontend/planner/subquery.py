@@ -128,6 +128,10 @@ class OuterScope:
         further = None if further is None else further.beyond(levels - 1)
         return None if further is None else FurtherScope(self, further)
 
+    def find_table(self, table: str) -> Scope | None:
+        """Return the enclosing scope that has a table of this name, if there is one."""
+        return self._scope.find_table(table)
+
     def is_outer_ref(self, expression: Expression) -> bool:
         """Return whether `expression` is a reference to an outer column."""
         return isinstance(expression, Parameter) and (
@@ -149,6 +153,10 @@ class FurtherScope(OuterScope):
             self.inherited.add(expression.position)
         return expression
 
+    def find_table(self, table: str) -> Scope | None:
+        """Return the scope further out that has a table of this name, if there is one."""
+        return self._further.find_table(table)
+
     def beyond(self, levels: int) -> OuterScope | None:
         """Return the outer columns of a WITH query that was defined still further out."""
         further = self._further.beyond(levels)
@@ -161,6 +169,10 @@ class QueryScope(Scope):
     def __init__(self, outer: OuterScope | None) -> None:
         super().__init__(None if outer is None else outer.resolve, ignores_case=True)
         self.outer = outer
+
+    def find_table(self, table: str) -> Scope | None:
+        """Return the innermost scope that has a table of exactly this name, if there is one."""
+        return super().find_table(table) or (None if self.outer is None else self.outer.find_table(table))
 
 
 class ClauseBinder:

@@ -41,7 +41,7 @@ def _table(translator: "Translator", fields: Node) -> ast.FromItem:
 
 def _subquery(translator: "Translator", fields: Node) -> ast.DerivedTable:
     (alias, columns), is_lateral = _alias(fields), "lateral" in fields
-    query = translator.queries.subquery(fields["subquery"]) if is_lateral else translator.query(fields["subquery"])
+    query = translator.query(fields["subquery"])
     return ast.DerivedTable(query, alias or translator.queries.unused_alias(), columns, False, lateral=is_lateral)
 
 

@@ -20,8 +20,6 @@ SCHEMAS = ("public", "pg_catalog", "information_schema")
 # The syntax that a kind of node or a field stands for, where its name does not say so.
 SYNTAX_NAMES = {
     "CurrentOfExpr": "WHERE CURRENT OF",
-    "GroupingFunc": "GROUPING",
-    "GroupingSet": "GROUP BY with GROUPING SETS, ROLLUP or CUBE",
     "JsonFuncExpr": "JSON_EXISTS, JSON_QUERY or JSON_VALUE",
     "JsonIsPredicate": "IS JSON",
     "RangeTableFunc": "XMLTABLE",

@@ -1,6 +1,6 @@
 """The translation of SELECT, VALUES, set operations and WITH."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -11,6 +11,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.calls import sort_keys, window
 from argosy.sql.parser.postgres.from_clause import from_clause
+from argosy.sql.parser.postgres.grouping import group_by
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, strings, syntax_name, unsupported, unwrap
 from argosy.sql.parser.postgres.output_names import output_name
 from argosy.sql.parser.query.budget import QueryBudget
@@ -75,7 +76,7 @@ class QueryTranslator(QueryBudget):
             translator.check_fields(cte, "WITH", "ctename", "aliascolnames", "ctematerialized", "ctequery")
             name, location = cte["ctename"], translator.location(cte)
             if name in names:
-                raise SqlError("42701", f'WITH query name "{name}" specified more than once', location)
+                raise SqlError("42712", f'WITH query name "{name}" specified more than once', location)
             names.add(name)
             if (kind := unwrap(cte["ctequery"])[0]) != "SelectStmt":
                 raise unsupported(f"{syntax_name(kind)} in WITH", location, "use several statements in a transaction")
@@ -125,9 +126,10 @@ class QueryTranslator(QueryBudget):
         source, joins = from_clause(translator, fields.get("fromClause", ()))
         outputs = self.select_list(fields.get("targetList", ()))
         where, having = translator.optional(fields.get("whereClause")), translator.optional(fields.get("havingClause"))
-        group = self._group_by(fields["groupClause"]) if "groupClause" in fields else ()
-        if "groupClause" in fields and not group:  # GROUP BY () makes one group, as HAVING alone does.
-            having = having or ast.Constant(True, Type.BOOLEAN)
+        group, sets = group_by(translator, fields["groupClause"]) if "groupClause" in fields else ((), ())
+        if len(sets) > 1 and "groupDistinct" in fields:
+            raise unsupported("GROUP BY DISTINCT with several grouping sets")
+        _check_keys(group, "GROUP BY")
         is_distinct = fields.get("distinctClause") == [{}]
         distinct_on = () if is_distinct else translator.expressions(fields.get("distinctClause"))
         _check_keys(distinct_on, "DISTINCT ON")
@@ -135,20 +137,8 @@ class QueryTranslator(QueryBudget):
         windows = tuple((each["name"], window(translator, each)) for each in definitions)
         trailing = self._trailing_clauses(fields)
         return ast.Select(
-            outputs, source, joins, where, group, having, *trailing, is_distinct, distinct_on, windows, POSTGRES
+            outputs, source, joins, where, group, having, *trailing, is_distinct, distinct_on, windows, POSTGRES, sets
         )
-
-    def _group_by(self, nodes: list[Node]) -> tuple[Any, ...]:
-        """Translate the keys of GROUP BY, in which `(a, b)` stands for both keys and `()` for none."""
-        keys: list[Any] = []
-        for each in nodes:
-            kind, fields = unwrap(each)
-            if kind == "RowExpr" and fields["row_format"] == "COERCE_IMPLICIT_CAST":
-                keys += self._group_by(fields["args"])
-            elif kind != "GroupingSet" or fields["kind"] != "GROUPING_SET_EMPTY":
-                keys.append(self._translator.expression(each))
-        _check_keys(keys, "GROUP BY")
-        return tuple(keys)
 
     def select_list(self, nodes: list[Node]) -> tuple[ast.SelectItem, ...]:
         """Translate a select list or a RETURNING list. Every item gets its name, which ORDER BY can then use."""
@@ -159,7 +149,7 @@ class QueryTranslator(QueryBudget):
         return tuple([ast.SelectItem(self._translator.expression(each["val"]), output_name(each)) for each in targets])
 
 
-def _check_keys(keys: Any, clause: str) -> None:
+def _check_keys(keys: Sequence[Any], clause: str) -> None:
     """Raise 42601 if a key is a constant that cannot be the number of a column."""
     for each in keys:
         if type(each) is ast.Constant and each.type is not Type.INTEGER:

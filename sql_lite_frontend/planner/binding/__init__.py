@@ -4,6 +4,7 @@ coercion.py      casts, implicit conversions and comparisons
 calls.py         operators and function calls
 overloads.py     the choice among the overloads of a function
 json_forms.py    JSON functions that take values of any type
+whole_rows.py    the row of a table as a JSON object
 clock.py         the clock, random values and SQLite's date functions
 site.py          the context of PostgreSQL's rules, which are in sql_lite_frontend/planner/postgres/
 session.py       functions that use a sequence or the session

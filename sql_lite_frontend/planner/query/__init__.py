@@ -5,6 +5,7 @@ joins.py            the columns of outer joins, USING and NATURAL
 generators.py       recursive queries and generate_series
 windows.py          window functions
 aggregates.py       aggregate calls
+grouping_sets.py    GROUPING SETS, ROLLUP and CUBE
 outputs.py          output columns, DISTINCT, ORDER BY and LIMIT
 set_operations.py   VALUES, UNION, INTERSECT and EXCEPT
 """

@@ -53,7 +53,9 @@ class FromPlanner:
             right = self._from_item(join.table, lateral or before, nullable=join.kind in ("left", "full"))
             for name in set(left.tables).intersection(right.tables):
                 message = f"table name {name} appears more than once in FROM"
-                raise SqlError("42701", message, join.table.location, "give one of them an alias, as in t AS u")
+                raise SqlError(
+                    "42701", message, join.table.location, "give one of them an alias, as in t AS u"
+                ).for_postgres(state="42712")
             left = self._join(make_nullable(left) if join.kind in ("right", "full") else left, right, join, lateral)
         return left
 
@@ -64,6 +66,11 @@ class FromPlanner:
 
     def _join(self, left: Relation, right: Relation, join: ast.Join, lateral: LateralScope | None) -> Relation:
         joined = Relation(None, left.tables + right.tables, left.fields + right.fields, left.hidden | right.hidden)
+        if left.listed or right.listed:
+            joined = replace(joined, listed=(*left.visible, *right.visible))
+        self._scope.padded.update(
+            left.tables * (join.kind in ("right", "full")), right.tables * (join.kind in ("left", "full"))
+        )
         scope, location = QueryScope(self._outer_scope), join.table.location
         _add_to_scope(scope, joined)
         scope.output_aliases = self._scope.output_aliases
@@ -76,7 +83,7 @@ class FromPlanner:
             root: Any = lateral.join(left.root, right.root, join, condition, binder.pending_applies)
         else:
             root = _join_node(left.root, right.root, join, condition, binder)
-        return merge_columns(replace(joined, root=root), pairs, join.kind, location)
+        return merge_columns(replace(joined, root=root), pairs, join)
 
     def _from_item(self, item: ast.FromItem, before: OuterScope | None, nullable: bool = False) -> Relation:
         """Plan an item of FROM, applying its aliases. `before` holds the columns that it sees if it is lateral."""
@@ -110,6 +117,8 @@ class FromPlanner:
 
 
 def _add_to_scope(scope: Scope, relation: Relation) -> None:
+    if relation.listed:
+        scope.listed = (*scope.fields, *relation.listed)
     scope.tables += relation.tables
     scope.fields += relation.fields
     scope.hidden |= relation.hidden

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.lexical import find_spelling
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import bind_call
+from argosy.sql.planner.binder import bind_call, spelling_of
 
 FieldPair = tuple[Field, Field]
 
@@ -22,11 +22,12 @@ class Relation:
     tables: tuple[str, ...]
     fields: tuple[Field, ...]
     hidden: frozenset[Field] = frozenset()
+    listed: tuple[Field, ...] = ()  # the columns of `*`, if their order is not that of `fields`
 
     @property
     def visible(self) -> list[Field]:
         """The columns that `*` lists."""
-        return [each for each in self.fields if each not in self.hidden]
+        return list(self.listed) or [each for each in self.fields if each not in self.hidden]
 
 
 def make_nullable(relation: Relation) -> Relation:
@@ -40,6 +41,7 @@ def make_nullable(relation: Relation) -> Relation:
         relation.tables,
         tuple(nullable[each] for each in relation.fields),
         frozenset(nullable[each] for each in relation.hidden),
+        tuple(nullable[each] for each in relation.listed),
     )
 
 
@@ -49,10 +51,10 @@ def common_columns(join: ast.Join, left: Relation, right: Relation) -> list[Fiel
     if join.natural:
         names = {each.name for each in right.visible}
         shared = dict.fromkeys(each.name for each in left.visible if each.name in names)
-        columns = [ast.Column("", name, join.table.location) for name in shared]
+        columns = [ast.Column("", name, join.table.location, join.dialect) for name in shared]
     pairs = []
     for column in columns:
-        lefts, rights = (_named(side.visible, column.name) for side in (left, right))
+        lefts, rights = (_named(side.visible, column) for side in (left, right))
         if len(lefts) != 1 or len(rights) != 1:
             clause = "NATURAL JOIN" if join.natural else "USING"
             message = f"{clause} column {column.name} must appear exactly once on each side of the join"
@@ -61,12 +63,22 @@ def common_columns(join: ast.Join, left: Relation, right: Relation) -> list[Fiel
     return list(dict.fromkeys(pairs))
 
 
-def _named(fields: Sequence[Field], name: str) -> list[Field]:
-    name = find_spelling(name, (each.name for each in fields))
+def _named(fields: Sequence[Field], column: ast.Column) -> list[Field]:
+    name = spelling_of(column, (each.name for each in fields))
     return [each for each in fields if each.name == name]
 
 
-def merge_columns(joined: Relation, pairs: Sequence[FieldPair], kind: str, location: int) -> Relation:
+def merge_columns(joined: Relation, pairs: Sequence[FieldPair], join: ast.Join) -> Relation:
+    """Let each common column appear once. PostgreSQL lists the common columns first."""
+    merged = _merge_in_place(joined, pairs, join.kind, join.table.location)
+    if join.dialect is not Dialect.POSTGRES or not pairs:
+        return merged
+    others = [each for each in joined.visible if not any(each in pair for pair in pairs)]
+    common = {each.name: each for each in merged.fields if each not in merged.hidden and each not in others}
+    return replace(merged, listed=(*(common[left.name] for left, _ in pairs), *others))
+
+
+def _merge_in_place(joined: Relation, pairs: Sequence[FieldPair], kind: str, location: int) -> Relation:
     """Let each common column appear once, in the place of its left field.
 
     In a RIGHT or FULL JOIN the left field may be padding, so a new field takes the value of the side that has one.

@@ -36,7 +36,9 @@ def resolve_ordinal(node: Any, count: int) -> int | None:
     if not isinstance(node, ast.Constant) or node.type is not Type.INTEGER:
         return None
     if not 1 <= node.value <= count:
-        raise SqlError("42703", f"column number {node.value} is not in the select list", node.location)
+        raise SqlError("42703", f"column number {node.value} is not in the select list", node.location).for_postgres(
+            state="42P10"
+        )
     return int(node.value) - 1
 
 
@@ -50,6 +52,8 @@ def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.Se
         star = each.expression
         table = find_spelling(star.table, scope.tables)
         fields = [field for field in scope.fields if (field.table == table if table else field not in scope.hidden)]
+        if scope.listed and not table:
+            fields = list(scope.listed)
         if not fields:
             raise SqlError(
                 "42P01", f"{star.table + '.' if star.table else ''}* does not match any table in FROM", star.location
@@ -83,7 +87,7 @@ def apply_column_aliases(aliases: tuple[str, ...], names: tuple[str, ...], locat
     if len(aliases) > len(names):
         raise SqlError(
             "42601", f"too many column aliases: got {len(aliases)}, but the query has {len(names)}", location
-        )
+        ).for_postgres(state="42P10")
     return aliases + names[len(aliases) :]
 
 
@@ -155,7 +159,7 @@ def _rebind_to_outputs(expression: Expression, mapping: dict[Expression, Field],
             "ORDER BY of a SELECT DISTINCT can only use columns of the select list",
             location,
             "add the expression to the select list",
-        )
+        ).for_postgres(state="42P10")
     return rebound
 
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.lexical import find_spelling
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
@@ -25,10 +26,11 @@ def with_stored_names(statement: Any, schema: Schema, transaction: KvTransaction
     """Return a query or a write with the exact names of its tables and views. Their aliases stay as written."""
     names: dict[str, str] = {}
     for each in find_nodes(statement, ast.TableName):
-        names[each.name] = yield from schema.spelling(transaction, each.name)
+        if each.dialect is Dialect.ARGOSY:  # PostgreSQL's names match only exactly.
+            names[each.name] = yield from schema.spelling(transaction, each.name)
 
     def respell(node: Any) -> ast.TableName | None:
-        return replace(node, name=names[node.name]) if isinstance(node, ast.TableName) else None
+        return replace(node, name=names.get(node.name, node.name)) if isinstance(node, ast.TableName) else None
 
     return rewrite(statement, respell) if any(old != new for old, new in names.items()) else statement
 

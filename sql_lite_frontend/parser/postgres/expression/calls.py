@@ -1,5 +1,6 @@
 """The translation of function calls, aggregates, windows and sort keys."""
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from argosy.sql.base.errors import SqlError
@@ -17,7 +18,20 @@ if TYPE_CHECKING:
 
 # The names under which the AST has syntax other than a call. Quotes would make them valid function names.
 RESERVED_NAMES = frozenset(
-    (*OPERATOR_NAMES, *INTERNAL_FUNCTIONS, "and", "or", "not", "in", "case", "array", "subscript", "slice", "filter")
+    (
+        *OPERATOR_NAMES,
+        *INTERNAL_FUNCTIONS,
+        "and",
+        "or",
+        "not",
+        "in",
+        "case",
+        "array",
+        "subscript",
+        "slice",
+        "filter",
+        ast.GROUPING,
+    )
 )
 # The functions that accept `name => value`, with their parameters and the text of each default, if there is one.
 NAMED_PARAMETERS: dict[str, dict[str, str | None]] = {
@@ -28,6 +42,10 @@ NAMED_PARAMETERS: dict[str, dict[str, str | None]] = {
     "jsonb_set": {"jsonb_in": None, "path": None, "replacement": None, "create_if_missing": "true"},
     "jsonb_insert": {"jsonb_in": None, "path": None, "replacement": None, "insert_after": "false"},
 }
+JSON_CONVERTERS = frozenset((
+    "row_to_json", "to_json", "to_jsonb",
+    *(f"{kind}_{name}" for kind in ("json", "jsonb") for name in ("agg", "object_agg", "build_object", "build_array")),
+))  # fmt: skip
 _AGGREGATE_SYNTAX = {
     "agg_within_group": "WITHIN GROUP",
     "agg_order": "ORDER BY",
@@ -54,7 +72,9 @@ def _function_call(translator: "Translator", fields: Node) -> Any:
                 raise SqlError("42809", f"{words} specified, but {name} is not a known aggregate function", location)
     arguments = single_input(name, _arguments(translator, name, fields, location), location, POSTGRES)
     order = sort_keys(translator, fields.get("agg_order"))
-    result = ast.Call(name, arguments, location, "agg_distinct" in fields, order, POSTGRES)
+    result = ast.Call(
+        "to_json" if name == "row_to_json" else name, arguments, location, "agg_distinct" in fields, order, POSTGRES
+    )
     if name in ORDERED_SET_AGGREGATES:
         if "agg_within_group" not in fields:
             raise SqlError("42809", f"WITHIN GROUP is required for ordered-set aggregate {name}", location)
@@ -83,7 +103,32 @@ def _arguments(translator: "Translator", name: str, fields: Node, location: int)
         nodes = [*nodes[:-1], *nodes[-1]["A_ArrayExpr"].get("elements", ())]
     if name == "make_interval" or any("NamedArgExpr" in each for each in nodes):
         return _named_arguments(translator, name, nodes, location)
+    if name == "count" and len(nodes) == 1 and "A_Star" in nodes[0].get("ColumnRef", {}).get("fields", [{}])[-1]:
+        return (_json_input(translator, nodes[0]),)
+    if name == "array_to_json" and len(nodes) == 1:
+        return (_rows_in_array(translator.expression(nodes[0])),)
+    if name in JSON_CONVERTERS:
+        return tuple(_json_input(translator, each) for each in nodes)
     return translator.expressions(nodes)
+
+
+def _json_input(translator: "Translator", node: Node) -> Any:
+    """Translate a value that is converted to JSON, and can therefore be a row."""
+    if "RowExpr" in node:
+        return ast.WholeRow(translator.expressions(node["RowExpr"].get("args")), translator.location(node))
+    return _possible_row(translator.expression(node))
+
+
+def _possible_row(value: Any) -> Any:
+    is_row = isinstance(value, ast.Star) or (isinstance(value, ast.Column) and not value.table)
+    return ast.WholeRow(value, value.location) if is_row else value
+
+
+def _rows_in_array(value: Any) -> Any:
+    """Allow a row in `array_to_json(array_agg(t))`."""
+    if isinstance(value, ast.Call) and value.name == "array_agg":
+        return replace(value, arguments=tuple(map(_possible_row, value.arguments)))
+    return value
 
 
 def _named_arguments(translator: "Translator", name: str, nodes: list[Node], location: int) -> tuple[Any, ...]:
@@ -152,6 +197,10 @@ def _keyword_function(translator: "Translator", fields: Node) -> ast.Call:
     return call(keyword_name(fields), arguments, location)
 
 
+def _grouping(translator: "Translator", fields: Node) -> ast.Call:
+    return call(ast.GROUPING, translator.expressions(fields["args"]), translator.location(fields))
+
+
 def _coalesce(translator: "Translator", fields: Node) -> ast.Call:
     return call("coalesce", translator.expressions(fields["args"]), translator.location(fields))
 
@@ -163,6 +212,7 @@ def _greatest_or_least(translator: "Translator", fields: Node) -> ast.Call:
 RULES = {
     "FuncCall": rule(_function_call, "funcname", "args", "func_variadic", "funcformat", "over", *_AGGREGATE_SYNTAX),
     "SQLValueFunction": rule(_keyword_function, "op", "typmod"),
+    "GroupingFunc": rule(_grouping, "args"),
     "CoalesceExpr": rule(_coalesce, "args"),
     "MinMaxExpr": rule(_greatest_or_least, "op", "args"),
 }

@@ -23,6 +23,12 @@ class Field:
         return f"{self.table}.{self.name}" if self.table else self.name
 
 
+class FunctionValue(Field):
+    """The only column of a function in FROM. The alias of the function also names it."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Constant:
     """A constant value."""

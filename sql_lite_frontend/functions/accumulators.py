@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate, too_many_elements
+
 
 class Count:
     """COUNT of rows or of non-NULL values. It is also the base class of the other accumulators.
@@ -41,6 +43,19 @@ class Collector(Count):
     def result(self) -> Any:
         """Return the value of the aggregate."""
         return self._finish(self.total) if self.total else self._empty
+
+
+class ArrayCollector(Collector):
+    """ARRAY_AGG. Each value arrives in a tuple, so that it can be NULL."""
+
+    def __init__(self, are_arrays: bool) -> None:
+        super().__init__(lambda rows: accumulate([value for (value,) in rows], are_arrays))
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of values. Raises 54000 if there are too many for an array."""
+        super().update(values)
+        if len(self.total) > ELEMENTS_MAX:
+            raise too_many_elements()
 
 
 def with_sort_keys(value: Any, *keys: Any) -> tuple[Any, ...] | None:

@@ -16,7 +16,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
-from argosy.sql.functions.accumulators import Collector, ordered
+from argosy.sql.functions.accumulators import ArrayCollector, Collector, ordered
 from argosy.sql.functions.accumulators import Count as Count
 from argosy.sql.functions.library.json_values import STYLES, assemble
 from argosy.sql.functions.signature import check_text_length
@@ -224,6 +224,8 @@ AGGREGATES: dict[str, Callable[..., Count]] = {
     **{name: partial(_json_collector, style, "[]") for name, style in JSON_ARRAY_AGGREGATES.items()},
     **{name: partial(_json_collector, style, "{}") for name, style in JSON_OBJECT_AGGREGATES.items()},
 }
+# PostgreSQL's `array_agg` of scalars and of arrays.
+ARRAY_AGGREGATES = {"array_agg": partial(ArrayCollector, False), "array_stack": partial(ArrayCollector, True)}
 STRING_AGGREGATES = ("group_concat", "string_agg")  # aggregates that take a separator
 
 
@@ -235,7 +237,7 @@ def accumulator_factory(
     A string aggregate without a constant `separator` takes pairs of a value and its separator. With `order`, the input
     also has sort keys, as `ordered` describes.
     """
-    plain = AGGREGATES[name]
+    plain = ARRAY_AGGREGATES.get(name) or AGGREGATES[name]
     if name in STRING_AGGREGATES:
         plain = partial(Collector, _join_with_separators) if separator is None else partial(plain, separator)
     make: Callable[[], Any] = (lambda: DistinctAggregate(plain())) if distinct else plain

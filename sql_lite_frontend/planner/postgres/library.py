@@ -3,17 +3,27 @@
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions.postgres import mathematics
 from argosy.sql.parser import ast
+from argosy.sql.planner.arrays import aggregate as array_aggregate
+from argosy.sql.planner.arrays import calls as array_calls
+from argosy.sql.planner.arrays import quantified
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.postgres import operators
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import coerce_to_declared, unify
 from argosy.sql.planner.postgres.operators import comparable
 from argosy.sql.planner.postgres.registry import Mode
+from argosy.sql.planner.sets import functions as set_functions
+from argosy.sql.planner.sets import records
 
 __all__ = ["LIBRARIES", "Mode", "bind_call", "bind_cast", "coerce_to_declared", "comparable", "unify"]
 
 # The modules that register something.
 LIBRARIES = (
+    array_aggregate,
+    array_calls,
+    quantified,
+    records,
+    set_functions,
     mathematics,
     operators,
 )

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
@@ -27,6 +28,12 @@ class AggregateBinder:
 
     def bind(self, node: Any) -> Expression | None:
         """Register an aggregate call and return its result field. Returns None for any other node."""
+        if isinstance(node, ast.Call) and node.name == "array_agg" and node.dialect is Dialect.POSTGRES:
+            from argosy.sql.planner.arrays.aggregate import bind_array_agg
+
+            aggregate, result = bind_array_agg(node, self._row_binder.bind)
+            self._reject_outer(aggregate.argument, node.location)
+            return self.aggregates.setdefault(aggregate, result)
         if not isinstance(node, ast.Call) or node.name not in AGGREGATES:
             return None
         if len(node.arguments) != 1 + (node.name in STRING_AGGREGATES and len(node.arguments) > 1):
@@ -41,12 +48,7 @@ class AggregateBinder:
                 )
             return self.aggregates.setdefault(plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False))
         argument = self._row_binder.bind(inner)
-        if (
-            self._outer_scope
-            and not nodes.referenced_fields(argument)
-            and any(map(self._outer_scope.is_outer_ref, nodes.walk(argument)))
-        ):
-            raise SqlError("0A000", "an aggregate over columns of an outer query is not supported", node.location)
+        self._reject_outer(argument, node.location)
         if argument.type is Type.ANY and aggregate_type(node.name, Type.ANY) is None:
             argument = cast(argument, Type.REAL, node.location)
         kind = aggregate_type(node.name, argument.type)
@@ -67,6 +69,15 @@ class AggregateBinder:
         order = tuple((each.descending, each.nulls_first) for each in node.order_by)
         aggregate = plan.Aggregate(node.name, argument, node.distinct, separator, order)
         return self.aggregates.setdefault(aggregate, Field(node.name, kind, node.name != "count", declared=declared))
+
+    def _reject_outer(self, argument: Expression | None, location: int) -> None:
+        if (
+            self._outer_scope
+            and argument is not None
+            and not nodes.referenced_fields(argument)
+            and any(map(self._outer_scope.is_outer_ref, nodes.walk(argument)))
+        ):
+            raise SqlError("0A000", "an aggregate over columns of an outer query is not supported", location)
 
     def _with_separator(self, value: Expression, rest: list[Any], location: int) -> tuple[Expression, str | None]:
         """Return the input of a string aggregate and its separator. A separator that varies is part of the input."""

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.expression.nodes import Constant, Expression, Field
@@ -61,7 +62,11 @@ def _plan_step(
 
 
 def plan_table_function(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
-    """Plan a function in FROM. Its arguments can use outer columns, but not those of its own FROM clause."""
+    """Plan a function in FROM. Its arguments can use the columns of `outer_scope`."""
+    if item.call.dialect is Dialect.POSTGRES:
+        from argosy.sql.planner.sets.from_items import plan_function_item
+
+        return plan_function_item(context, item, outer_scope)
     name, location = item.call.name, item.location
     if name != "generate_series":
         hint = "generate_series is the only function that returns rows"

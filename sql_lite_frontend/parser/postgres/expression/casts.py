@@ -50,11 +50,18 @@ def _type_cast(translator: "Translator", fields: Node) -> Any:
 def cast(value: Any, target: ColumnType, location: int) -> Any:
     """Return the cast of a translated expression."""
     element = target.type.element
-    if element is not None and isinstance(value, ast.Call) and value.name == "array":
+    if element is not None and _is_array(value):
         # The elements of ARRAY[…] are cast one by one, so they need not have a common type.
         scalar = target._replace(type=element)
-        items = (cast(each, scalar, location) if _is_leaf(each) else each for each in value.arguments)
-        value = replace(value, arguments=tuple(items))
+        items = tuple(
+            cast(each, scalar, location)
+            if _is_leaf(each)
+            else cast(each, target, location)
+            if _is_array(each)
+            else each
+            for each in value.arguments
+        )
+        value = replace(value, arguments=items) if items else ast.Constant("{}", Type.UNKNOWN, value.location)
     elif isinstance(value, ast.Constant) and value.type is Type.UNKNOWN and target.declared.startswith("INTERVAL "):
         # The fields also say what a bare number means, as in INTERVAL '1' DAY.
         units = ast.Constant(split_declared(target.declared)[0].partition(" ")[2].lower(), Type.TEXT)
@@ -62,6 +69,10 @@ def cast(value: Any, target: ColumnType, location: int) -> Any:
     return ast.Cast(
         value, target.type, location, target.type is Type.BLOB, target.declared, POSTGRES, target.digits, target.scale
     )
+
+
+def _is_array(value: Any) -> bool:
+    return isinstance(value, ast.Call) and value.name == "array"
 
 
 def _is_leaf(value: Any) -> bool:

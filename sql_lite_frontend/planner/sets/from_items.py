@@ -1,0 +1,47 @@
+"""Planning of functions in FROM, in PostgreSQL's dialect."""
+
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Field, FunctionValue
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.postgres.casts import resolve_unknown
+from argosy.sql.planner.sets.functions import find_set_function
+from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
+
+
+def plan_function_item(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
+    """Plan a function in FROM. Those of ROWS FROM, and the arrays of one `unnest`, produce their rows side by side."""
+    clause = ClauseBinder(context, QueryScope(outer_scope))
+    nodes = item.call.arguments if item.call.name == "rows from" else (item.call,)
+    calls = [_bind(part, clause) for each in nodes for part in _split_unnest(each)]
+    names = [each.name or (call.name if len(calls) > 1 else item.alias) for call in calls for each in call.fields]
+    if len(names) >= COLUMNS_MAX:
+        raise SqlError("54000", f"the functions in FROM have {COLUMNS_MAX} or more columns", item.location)
+    if len(names) == 1 and not item.ordinality:
+        (value,) = calls[0].fields
+        calls = [replace(calls[0], fields=(FunctionValue(value.name, value.type, True, declared=value.declared),))]
+    ordinality = Field("ordinality", Type.INTEGER, False) if item.ordinality else None
+    root = plan.ProjectSet(clause.attach_applies(plan.Values((), ((),))), tuple(calls), ordinality)
+    results = root.fields[len(root.source.fields) :]
+    return QueryPlan(plan.Project(root, results, results), (*names, *("ordinality",) * item.ordinality))
+
+
+def _split_unnest(call: ast.Call) -> list[ast.Call]:
+    is_unnest = call.name == "unnest" and call.arguments
+    return [replace(call, arguments=(each,)) for each in call.arguments] if is_unnest else [call]
+
+
+def _one_row(value: Any) -> list[tuple[Any]]:
+    return [(value,)]
+
+
+def _bind(call: ast.Call, clause: ClauseBinder) -> plan.SetCall:
+    if (bind_call := find_set_function(call.name)) is not None:
+        return bind_call(tuple(map(clause.bind, call.arguments)), clause.binder.site(call.name, call.location))
+    value = resolve_unknown(clause.bind(call))
+    return plan.SetCall(call.name, (value,), (Field("", value.type, True, declared=value.declared),), _one_row, False)

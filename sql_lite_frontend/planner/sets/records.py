@@ -1,0 +1,61 @@
+"""The rows of a function with several columns, as single values in the select list.
+
+There are no composite types. Such a value is text in PostgreSQL's format for records, and its declared type lists the
+names and types of its columns, so that `(value).name` can read one back.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.text import text_decoder, text_encoder
+from argosy.sql.base.postgres.types import TYPES_BY_NAME, pg_type_of
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.planner.postgres.casts import type_of
+from argosy.sql.planner.postgres.registry import Arguments, Site, form
+
+RECORD = "RECORD "
+_NEEDS_QUOTES = re.compile(r'[(),"\\\s]|\A\Z', re.ASCII)
+_MEMBER = re.compile(r'(?:"((?:[^"]++|"")*+)"|([^,)]*+))[,)]')
+
+
+def _quote(text: str) -> str:
+    return '"' + text.replace("\\", "\\\\").replace('"', '""') + '"' if _NEEDS_QUOTES.search(text) else text
+
+
+def as_record(fields: Sequence[Field]) -> Expression:
+    """Return one value that holds all `fields`. It is NULL if they all are, as they are once the function has ended."""
+    writers = [text_encoder(each) for each in fields]
+
+    def write(*values: Any) -> str | None:
+        parts = ["" if each is None else _quote(writer(each)) for writer, each in zip(writers, values, strict=True)]
+        return f"({','.join(parts)})" if any(parts) else None
+
+    declared = RECORD + " ".join(f"{each.name}:{pg_type_of(each).name}" for each in fields)
+    return Operation("record", tuple(fields), Type.TEXT, True, write, strict=False, declared=declared)
+
+
+@form("field of")
+def _field(args: Arguments, site: Site) -> Expression:
+    record, name = args
+    assert isinstance(name, Constant), "the parser gives the name as a constant"
+    if not record.declared.startswith(RECORD):
+        message = (
+            f"column notation .{name.value} applied to type {type_of(record).sql_name}, which is not a composite type"
+        )
+        raise SqlError("42809", message, site.location)
+    columns = dict(each.split(":") for each in record.declared.split()[1:])
+    if name.value not in columns:
+        raise SqlError("42703", f'could not identify column "{name.value}" in record data type', site.location)
+    position, result = list(columns).index(name.value), TYPES_BY_NAME[columns[name.value]].info
+    decode = text_decoder(result)
+
+    def read(text: str) -> Any:
+        quoted, bare = list(_MEMBER.finditer(text, 1))[position].groups()
+        if quoted is None:
+            return decode(bare) if bare else None
+        return decode(quoted.replace('""', '"').replace("\\\\", "\\"))
+
+    return Operation(f"field_{name.value}", (record,), result.type, True, read, declared=result.declared)

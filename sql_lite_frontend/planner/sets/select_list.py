@@ -1,0 +1,74 @@
+"""Planning of set-returning functions in the select list, in ORDER BY and in GROUP BY."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.subquery import ClauseBinder
+
+
+class SetPlanner:
+    """A collector of the set-returning calls of one SELECT. Calls are accepted only from the binder in `clause`.
+
+    Calls run side by side, except that one in the arguments of another runs before it. `levels` maps the field of
+    each call to its depth in that nesting.
+    """
+
+    def __init__(self) -> None:
+        self.clause: ClauseBinder | None = None
+        self.levels: dict[Field, int] = {}
+        self._values: dict[tuple[str, tuple[Expression, ...]], Expression] = {}
+        self._pending: list[plan.SetCall] = []
+
+    @property
+    def inputs(self) -> list[Expression]:
+        """The arguments of the calls that are not in the plan yet."""
+        return [each for call in self._pending for each in call.arguments]
+
+    def bind(self, node: Any, clause: ClauseBinder) -> Expression | None:
+        """Register a set-returning call and return its value. Returns None for any other node."""
+        if clause is not self.clause or type(node) is not ast.Call or node.dialect is not Dialect.POSTGRES:
+            return None
+        from argosy.sql.planner.sets.functions import find_set_function, misplaced
+        from argosy.sql.planner.sets.records import as_record
+
+        if node.name in ("case", "coalesce"):  # Their arguments are not always evaluated.
+            for each in _calls_in(node):
+                if find_set_function(each.name):
+                    raise misplaced(clause.binder.site(each.name, each.location))
+        if (bind_call := find_set_function(node.name)) is None:
+            return None
+        call = bind_call(tuple(map(clause.bind, node.arguments)), clause.binder.site(node.name, node.location))
+        key = call.name, call.arguments
+        if key not in self._values:
+            below = max((self.levels.get(each, 0) for each in nodes.referenced_fields(*call.arguments)), default=0)
+            call = replace(call, fields=tuple(replace(each, name=each.name or call.name) for each in call.fields))
+            self.levels |= dict.fromkeys(call.fields, below + 1)
+            self._pending.append(call)
+            self._values[key] = call.fields[0] if len(call.fields) == 1 else as_record(call.fields)
+        return self._values[key]
+
+    def attach(self, source: Any, rebind: Callable[[Expression], Expression] = lambda each: each) -> Any:
+        """Return `source` with the results of the new calls. `rebind` rewrites each argument over its fields."""
+        for level in sorted({self.levels[each.fields[0]] for each in self._pending}):
+            calls = (each for each in self._pending if self.levels[each.fields[0]] == level)
+            source = plan.ProjectSet(
+                source, tuple(replace(each, arguments=tuple(map(rebind, each.arguments))) for each in calls)
+            )
+        self._pending = []
+        return source
+
+
+def _calls_in(node: Any) -> Iterator[ast.Call]:
+    """Yield the calls of an expression, except those inside a further CASE or COALESCE, which is checked by itself."""
+    for each in node.arguments:
+        while isinstance(each, ast.Cast):
+            each = each.argument
+        if isinstance(each, ast.Call) and each.name not in ("case", "coalesce"):
+            yield each
+            yield from _calls_in(each)

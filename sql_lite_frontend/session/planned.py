@@ -44,7 +44,7 @@ def execute_planned(
     cache_key = parsed.plan_key or (parsed.text, tuple(map(type, params)))
     last_plan: Executable | None = schemas.latest.plans.get(cache_key)
     prefetch_key = None if last_plan is None else last_plan.first_key(params)
-    if state.autocommit:
+    if state.autocommit or parsed.plan_key is None:
         schema = yield from schemas.current(transaction, prefetch_key)
     else:
         schema = yield from current_schema(engine, state, prefetch_key)

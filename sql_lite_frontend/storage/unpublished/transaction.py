@@ -76,6 +76,11 @@ class LoadingTransaction:
         """This object, with the type that readers and writers of rows expect."""
         return cast(KvTransaction, self)
 
+    @property
+    def inner(self) -> KvTransaction:
+        """The wrapped transaction, whose commit publishes the storage after `prepare_commit`."""
+        return self._inner
+
     def add_storage(self, prefix: bytes) -> None:
         """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix."""
         if not self.is_unpublished(prefix):

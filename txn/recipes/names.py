@@ -12,6 +12,7 @@ BARRIER: Final = "barrier"
 QUEUE: Final = "queue"
 SERVICE: Final = "service"
 KINDS: Final = (LOCK, ELECTION, SEMAPHORE, BARRIER, QUEUE, SERVICE)
+ADVISORY_LOCKS: Final = "sql/advisory/"  # The prefix of the locks that SQL takes, which the right to SQL data covers.
 
 NAME_BYTES_MAX: Final = 200
 # Every waiter reads the entries of all others, so entries are small and few.

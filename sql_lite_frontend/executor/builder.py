@@ -25,6 +25,7 @@ from argosy.sql.executor.query.sort import build_sort
 from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.subquery import CompiledInitPlan, build_apply, run_init_plans
+from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
 from argosy.sql.executor.write import WriteExecutor
 from argosy.sql.expression.compiler import ParamRows, Rows
@@ -238,6 +239,8 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             )
         case plan.Recursive():
             return build_recursive(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
+        case plan.SystemScan():
+            return build_system_scan(node)
         case plan.WorkTable():
             return build_work_table(node)
         case plan.Series():

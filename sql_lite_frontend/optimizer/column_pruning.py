@@ -16,7 +16,7 @@ def prune_columns(root: Any) -> Any:
 
 def _prune(node: Any, needed: dict[Field, None]) -> Any:
     match node:
-        case plan.Scan():
+        case plan.Scan() | plan.SystemScan():
             return replace(node, fields=tuple(each for each in node.fields if each in needed))
         case plan.Filter():
             child_needs = needed | nodes.referenced_fields(node.condition)

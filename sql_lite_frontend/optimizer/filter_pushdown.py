@@ -7,9 +7,9 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.expression.nodes import Constant, Expression, Operation, conjoin, split_conjuncts
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
 from argosy.sql.optimizer.projection_merge import trivial_outputs
-from argosy.sql.optimizer.visitor import is_bound_by, transform_up
+from argosy.sql.optimizer.visitor import equality_operands, is_bound_by, transform_up
 from argosy.sql.planner import plan
 
 
@@ -101,6 +101,8 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
     match node:
         case plan.Scan():
             return replace(node, condition=conjoin(node.condition, *conjuncts))
+        case plan.SystemScan():
+            return _push_keys(node, conjuncts)
         case plan.Join() if not node.full:
             left, right, rest = _partition_conjuncts(node, conjuncts)
             if node.outer:
@@ -137,6 +139,19 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
                 node, left=left, right=_push(node.right, _remap_fields(conjuncts, node.fields, node.right.fields))
             )
     return plan.with_filter(node, conjoin(*conjuncts))
+
+
+def _push_keys(scan: plan.SystemScan, conjuncts: tuple[Expression, ...]) -> Any:
+    """Turn each equality of a column with a value into a key of the scan. A correlated subquery then reads few rows."""
+    rest = []
+    for conjunct in conjuncts:
+        for key, value in equality_operands(conjunct):
+            if isinstance(key, Field) and not nodes.referenced_fields(value):
+                scan = replace(scan, keys=(*scan.keys, key), values=(*scan.values, value))
+                break
+        else:
+            rest.append(conjunct)
+    return plan.with_filter(scan, conjoin(*rest))
 
 
 def _remap_fields(conjuncts: tuple[Expression, ...], fields: Any, targets: Any) -> tuple[Expression, ...]:

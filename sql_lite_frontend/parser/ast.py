@@ -188,6 +188,16 @@ class TableName:
 
 
 @dataclass(frozen=True, slots=True)
+class SystemTable:
+    """A table of `pg_catalog` or `information_schema` in FROM. Only PostgreSQL's dialect has these."""
+
+    schema: str
+    name: str
+    alias: str
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
 class DerivedTable:
     """A subquery in FROM, with its alias and any column aliases.
 
@@ -235,7 +245,7 @@ class JoinedTable:
     location: int = -1
 
 
-FromItem = TableName | DerivedTable | WorkTable | TableFunction | JoinedTable
+FromItem = TableName | SystemTable | DerivedTable | WorkTable | TableFunction | JoinedTable
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.planner.sets.nodes import Lateral as Lateral
 from argosy.sql.planner.sets.nodes import ProjectSet as ProjectSet
 from argosy.sql.planner.sets.nodes import SetCall as SetCall
+from argosy.sql.planner.system.nodes import SystemScan as SystemScan
 from argosy.sql.planner.write_plan import CheckConstraints as CheckConstraints
 from argosy.sql.planner.write_plan import Delete as Delete
 from argosy.sql.planner.write_plan import GeneratedValue as GeneratedValue

@@ -64,8 +64,9 @@ class PlanContext:
     uses_session: bool = False
     _subquery_count: int = 0
 
-    def environment(self) -> Parameter:
-        """Return the internal parameter that holds the `Environment`, and allocate it on first use."""
+    def environment(self, session: bool = False) -> Parameter:
+        """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""
+        self.uses_session |= session
         if self.environment_parameter is None:
             self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
         return self.environment_parameter

@@ -144,6 +144,8 @@ def _format_query_node(node: Any) -> str:
             return f"distinct on {_comma_list(node.keys)}"
         case plan.Recursive():
             return f"recursive {node.name}: union{' all' if node.all else ''}"
+        case plan.SystemScan():
+            return str(node)
         case plan.WorkTable():
             return f"latest rows of {node.name}"
         case plan.ProjectSet():

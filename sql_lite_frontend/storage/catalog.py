@@ -53,6 +53,7 @@ class Schema:
     references: dict[str, tuple[Reference, ...]] = field(default_factory=dict)
     spellings: dict[str, str] = field(default_factory=dict)
     links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
+    system_catalog: Any = None  # the cache of PostgreSQL's system tables, once a statement has read them
     plans: StatementCache = field(default_factory=StatementCache)
 
     def cache_plan(self, key: tuple[str, Any], plan: T) -> T:

@@ -2,6 +2,7 @@
 
     backend         what a PostgreSQL session tells the catalog about itself
     named_oid       the values of regclass and the other reg* types
+    names           the keywords, and the quoting and parsing of names
     relations       the names, OIDs and columns of the system tables
     catalog_tables  the column lists of pg_catalog's tables
     catalog_views   the column lists of pg_catalog's views

@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+SERVER_VERSION = "17.0"  # Clients choose their catalog queries by this version.
+
 # A source of the rows of a system table. A row maps column names to values, and may leave out any column.
 RowSource = Callable[[], Iterable[Mapping[str, Any]]]
 

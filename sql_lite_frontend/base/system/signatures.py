@@ -36,7 +36,8 @@ pg_get_triggerdef(oid | bool) text?; pg_get_partkeydef(oid) text?; pg_get_partit
 pg_get_statisticsobjdef(oid) text?; pg_get_statisticsobjdef_columns(oid) text?; pg_get_function_sqlbody(oid) text?;
 pg_get_replica_identity_index(regclass) regclass?; pg_partition_root(regclass) regclass?;
 pg_get_functiondef(oid) text?; pg_get_function_result(oid) text?; pg_get_function_arguments(oid) text?;
-pg_get_function_identity_arguments(oid) text?; pg_get_userbyid(oid) name; pg_tablespace_location(oid) text;
+pg_get_serial_sequence(text, text) text?; pg_get_function_identity_arguments(oid) text?;
+pg_get_userbyid(oid) name; pg_tablespace_location(oid) text;
 obj_description(oid | name) text?; col_description(oid, int4) text?; shobj_description(oid, name) text?;
 pg_relation_is_publishable(regclass) bool?; pg_relation_is_updatable(regclass, bool) int4;
 pg_column_is_updatable(regclass, int4, bool) bool; pg_relation_filenode(regclass) oid?;

@@ -7,8 +7,8 @@ draws more each time, so it starts again only a few times.
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from functools import partial
-from typing import Any, TypeVar
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -18,6 +18,9 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner.stored.defaults import object_name, quoted_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
+
+if TYPE_CHECKING:
+    from argosy.sql.executor.system.context import StatementContext
 
 T = TypeVar("T")
 RESTARTS_MAX = 1_000
@@ -30,6 +33,10 @@ class _Wait(Exception):
 
     def __init__(self, request: Callable[[], Coro[object]]) -> None:
         self.request = request
+
+
+def _wait(request: Callable[[], Coro[object]]) -> NoReturn:
+    raise _Wait(request)
 
 
 @dataclass(slots=True)
@@ -121,6 +128,13 @@ class SessionCalls:
             yield from self._state.session.counters.set(sequence_counter(sequence), value, used)
             self._moves_done += 1
 
+    @cached_property
+    def system(self) -> "StatementContext":
+        """The context of PostgreSQL's system tables and functions."""
+        from argosy.sql.executor.system.context import StatementContext
+
+        return StatementContext(self._schema, self._state, _wait)
+
     def _call(self, name: str, *arguments: Any) -> Any:
         return _FUNCTIONS[name](self, *arguments)
 
@@ -200,6 +214,8 @@ class SessionCalls:
 
 
 _FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "system_table": lambda calls, *name: calls.system.table(*name),
+    "system_function": lambda calls, *call: calls.system.call(*call),
     "nextval": SessionCalls.nextval,
     "setval": SessionCalls.setval,
     "currval": SessionCalls.currval,

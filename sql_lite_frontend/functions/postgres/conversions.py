@@ -152,6 +152,8 @@ def find_conversion(source: PgType, target: PgType) -> Conversion | None:
         return Conversion(Mode.IMPLICIT)
     if source in OID_TYPES and target in OID_TYPES:
         return Conversion(Mode.IMPLICIT, int)
+    if target.name == "regclass" and source.name in ("text", "varchar"):
+        return from_string(target)._replace(mode=Mode.IMPLICIT)
     names = ("oid" if source in OID_TYPES else source.name, "oid" if target in OID_TYPES else target.name)
     if names in _CONVERSIONS:
         return _CONVERSIONS[names]

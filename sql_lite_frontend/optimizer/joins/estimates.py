@@ -73,6 +73,8 @@ def _output_rows(node: Any, counts: list[float]) -> float:
             return sum(counts)
         case plan.Series(start=Constant(int(start)), stop=Constant(int(stop)), step=Constant(int(step))) if step:
             return (stop - start) / step
+        case plan.SystemScan():
+            return UNKNOWN_ROWS * EQUALITY ** len(node.keys)
         case plan.Lateral():
             return prod(counts)
         case plan.ProjectSet():

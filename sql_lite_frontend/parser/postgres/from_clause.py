@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import JOINS_MAX
+from argosy.sql.base.system.relations import find_system_relation
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, rule, strings, unsupported
 from argosy.sql.parser.postgres.output_names import output_name
@@ -34,8 +35,10 @@ def _alias(fields: Node) -> tuple[str, tuple[str, ...]]:
 
 
 def _table(translator: "Translator", fields: Node) -> ast.FromItem:
-    table, (_, columns) = translator.table_name(fields), _alias(fields)
+    table, (_, columns) = translator.relation_name(fields), _alias(fields)
     item = translator.queries.named_item(table)
+    if isinstance(item, ast.TableName) and (system := find_system_relation(table.schema, table.name)):
+        item = ast.SystemTable(system.schema, system.name, table.alias, table.location)
     return ast.JoinedTable(item, (), table.alias, columns, table.location) if columns else item
 
 

@@ -9,9 +9,10 @@ from typing import Any
 from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX
+from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression import calls, casts, operators, values
-from argosy.sql.parser.postgres.nodes import POSTGRES, SCHEMAS, Node, Rule, syntax_name, unsupported, unwrap
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, syntax_name, unsupported, unwrap
 from argosy.sql.parser.postgres.queries import QueryTranslator
 from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
 
@@ -106,10 +107,18 @@ class Translator(ExpressionBudget):
         return self.queries.query(fields)
 
     def table_name(self, range_var: Node) -> ast.TableName:
+        """Translate a RangeVar or its fields, which must not name a system table. Raises 42P01 or 42501."""
+        table = self.relation_name(range_var)
+        if find_system_relation(table.schema, table.name):
+            hint = "system tables can only be read, with SELECT"
+            raise SqlError("42501", f'permission denied: "{table.name}" is a system catalog', table.location, hint)
+        return table
+
+    def relation_name(self, range_var: Node) -> ast.TableName:
         """Translate a RangeVar or its fields. A database name is ignored, because every name means this cluster."""
         fields = range_var.get("RangeVar", range_var)
         name, schema, location = fields["relname"], fields.get("schemaname", ""), self.location(fields)
-        if schema and schema not in SCHEMAS:
+        if schema not in ("", PUBLIC) and not find_system_relation(schema, name):
             hint = "all tables are in the schema public"
             raise SqlError("42P01", f'relation "{schema}.{name}" does not exist', location, hint)
         alias = fields["alias"]["aliasname"] if "alias" in fields else name

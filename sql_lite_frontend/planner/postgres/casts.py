@@ -112,7 +112,9 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     """Convert a value to a type and its modifier. Raises 42846, or 42804 unless the cast is explicit."""
     kind = pg_type_of(target)
     if isinstance(value, UntypedParameter) and value.type is Type.UNKNOWN:
-        value = _infer(value, kind.info, site)
+        # A client sends the name of an object for a reg* type, and only the statement can look that up.
+        is_name = (kind.element or kind).name.startswith("reg")
+        value = _infer(value, named_type("text[]" if kind.element else "text").info if is_name else kind.info, site)
     for rule in CAST_RULES:
         if (converted := rule(value, target, mode, site)) is not None:
             return converted

@@ -14,8 +14,11 @@ from argosy.sql.planner.postgres.operators import comparable
 from argosy.sql.planner.postgres.registry import Mode
 from argosy.sql.planner.sets import functions as set_functions
 from argosy.sql.planner.sets import records
+from argosy.sql.planner.system import calls as system_calls
+from argosy.sql.planner.system import sets as system_sets
+from argosy.sql.planner.system.tables import system_scan
 
-__all__ = ["LIBRARIES", "Mode", "bind_call", "bind_cast", "coerce_to_declared", "comparable", "unify"]
+__all__ = ["LIBRARIES", "Mode", "bind_call", "bind_cast", "coerce_to_declared", "comparable", "system_scan", "unify"]
 
 # The modules that register something.
 LIBRARIES = (
@@ -24,6 +27,8 @@ LIBRARIES = (
     quantified,
     records,
     set_functions,
+    system_calls,
+    system_sets,
     mathematics,
     operators,
 )

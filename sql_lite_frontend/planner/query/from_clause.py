@@ -13,6 +13,7 @@ from argosy.sql.planner.binder import (
     Scope,
     bind_comparison,
 )
+from argosy.sql.planner.binding.site import postgres_rules
 from argosy.sql.planner.query.generators import plan_table_function
 from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 from argosy.sql.planner.query.outputs import apply_column_aliases
@@ -101,6 +102,11 @@ class FromPlanner:
             scan = table_scan(item, self._context.tables, nullable)
             self.primary_keys[item.alias] = scan.table.primary_key
             return Relation(scan, (item.alias,), scan.visible_fields)
+        if isinstance(item, ast.SystemTable):
+            system: plan.SystemScan = postgres_rules().system_scan(item, self._context, nullable)
+            if system.fields[0].name == "oid":
+                self.primary_keys[item.alias] = (0,)
+            return Relation(system, (item.alias,), system.fields)
         if isinstance(item, ast.WorkTable):
             table = next(each for each in reversed(self._context.work_tables) if each.name == item.name)
             fields = tuple(replace(each, table=item.alias) for each in table.fields)

@@ -1,0 +1,5 @@
+"""Execution of PostgreSQL's system tables and functions.
+
+scan     the operator that reads a system table
+context  the reads from the database that system tables and functions need
+"""

@@ -1,0 +1,105 @@
+"""The reads from the database that system tables and functions need. They run in the statement's transaction."""
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any, NoReturn
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.system.backend import Backend
+from argosy.sql.base.system.relations import system_relations
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.storage.catalog import Schema, all_sequences, all_tables, all_views
+from argosy.sql.storage.counters import sequence_counter
+from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.system.context import CatalogCache, Size, SystemContext, TableRows
+from argosy.sql.system.functions.library import FUNCTIONS
+from argosy.sql.system.objects import CatalogObjects, Relation
+from argosy.sql.system.rows.tables import table_rows
+
+SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
+SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
+Wait = Callable[[Callable[[], Coro[object]]], NoReturn]
+
+
+class StatementContext(SystemContext):
+    """The context of one statement. `wait` ends its attempt, runs a request and starts the statement again."""
+
+    def __init__(self, schema: Schema, state: TransactionState, wait: Wait) -> None:
+        super().__init__(state.session.backend or Backend())
+        self._schema = schema
+        self._state = state
+        self._wait = wait
+        self._sizes: dict[int, Size] = {}
+        self._last_values: dict[int, int | None] = {}
+        self._restarts = 0
+
+    def table(self, schema: str, name: str) -> TableRows:
+        """Return the rows of a system table."""
+        return table_rows(system_relations()[schema, name], self)
+
+    def call(self, name: str, *arguments: Any) -> Any:
+        """Call a system function."""
+        return FUNCTIONS[name](self, *arguments)
+
+    def cache(self) -> CatalogCache:
+        """Return the cache of the statement's catalog version."""
+        cache: CatalogCache | None = self._schema.system_catalog
+        return self._wait(self._read_catalog) if cache is None else cache
+
+    def size(self, relation: Relation) -> Size:
+        """Return the size of a table or an index."""
+        if relation.oid not in self._sizes:
+            self._wait(partial(self._read_sizes, self._wanted(relation.table or relation, self.objects.tables)))
+        return self._sizes[relation.oid]
+
+    def last_value(self, sequence: Relation) -> int | None:
+        """Return the last value that was drawn from a sequence, or None if there is none."""
+        if sequence.oid not in self._last_values:
+            self._wait(partial(self._read_last_values, self._wanted(sequence, self.objects.sequences)))
+        return self._last_values[sequence.oid]
+
+    def setting(self, name: str) -> str:
+        """Return the value of a setting."""
+        return self._state.setting(name)
+
+    def now(self) -> float:
+        """Return the time of the transaction in seconds since the Unix epoch."""
+        return self._state.environment().transaction_time
+
+    def _wanted(self, relation: Relation, all_of_kind: list[Relation]) -> list[Relation]:
+        self._restarts += 1
+        return [relation] if self._restarts <= SINGLE_READS else all_of_kind
+
+    def _read_catalog(self) -> Coro[None]:
+        transaction = self._state.transaction
+        tables, views = (yield from all_tables(transaction)), (yield from all_views(transaction))
+        objects = CatalogObjects(tables, views, (yield from all_sequences(transaction)))
+        self._schema.system_catalog = CatalogCache(objects)
+
+    def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
+        estimates = self._state.table_sizes
+        for relation in tables:
+            table = relation.source
+            yield from estimates.have_changed(((table, 0),), self._state.transaction)
+            rows = estimates.rows.get(table.prefix, 0)
+            self._sizes[relation.oid] = yield from self._sample(table.prefix, rows)
+            for each in relation.indexes:  # The primary index has no entries besides the rows.
+                prefix = table.index_prefix(each.source)
+                self._sizes[each.oid] = (
+                    Size(0, 0) if each.source.is_primary else (yield from self._sample(prefix, rows))
+                )
+
+    def _sample(self, prefix: bytes, estimated_rows: int) -> Coro[Size]:
+        page = yield from self._state.transaction.peek_page(prefix, prefix_end(prefix), SIZE_SAMPLE_ROWS, False)
+        count = len(page.rows)
+        rows = count if page.resume_key is None else max(count, estimated_rows)
+        return Size(rows, sum(len(key) + len(value) for key, value in page.rows) * rows // max(count, 1))
+
+    def _read_last_values(self, sequences: Iterable[Relation]) -> Coro[None]:
+        for each in sequences:
+            counter = sequence_counter(each.source)
+            position = yield from self._state.session.counters.position(counter)
+            # An engine gives its unused values back by marking the first of them as the next one.
+            previous = position.value - counter.increment
+            was_drawn = position.value != counter.first and counter.minimum <= previous <= counter.maximum
+            self._last_values[each.oid] = position.value if position.used else previous if was_drawn else None

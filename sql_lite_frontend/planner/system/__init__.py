@@ -1,0 +1,8 @@
+"""Planning of PostgreSQL's system tables and functions. Their values come from sql_lite_frontend/system/.
+
+nodes    the plan node that scans a system table
+tables   system tables in FROM
+calls    system functions, and casts to the reg* types
+sets     the system functions that return rows
+listing  the built-in functions, operators and casts, as the catalog lists them
+"""

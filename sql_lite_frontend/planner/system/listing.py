@@ -1,0 +1,51 @@
+"""The built-in functions, operators and casts, as pg_proc, pg_operator and pg_cast list them.
+
+Only the overloads with a fixed signature are listed. Aggregates and polymorphic functions have type rules instead.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from argosy.sql.base.postgres.types import PG_TYPES
+from argosy.sql.functions.postgres.conversions import STRINGS, Mode, find_conversion
+from argosy.sql.functions.postgres.registry import FUNCTIONS
+from argosy.sql.planner.binding.site import postgres_rules
+
+_SYMBOLS = {"neg": "-", "like": "~~", "ilike": "~~*"}
+_CAST_CONTEXTS = {Mode.IMPLICIT: "i", Mode.ASSIGNMENT: "a", Mode.EXPLICIT: "e"}
+
+
+class Routine(NamedTuple):
+    """One overload of a function or an operator, with the OIDs of its types. `volatility` is its provolatile."""
+
+    name: str
+    arguments: tuple[int, ...]
+    result: int
+    volatility: str = "i"
+    strict: bool = True
+
+    @property
+    def is_operator(self) -> bool:
+        """Whether the name is a symbol."""
+        return not (self.name[0].isalpha() or self.name[0] == "_")
+
+
+def builtin_routines() -> Iterator[Routine]:
+    """Yield the overloads of all functions and operators."""
+    postgres_rules()  # This registers them.
+    for name, overloads in FUNCTIONS.items():
+        for each in overloads:
+            arguments = tuple(kind.oid for kind in each.arguments)
+            volatility = "v" if each.volatile else "s" if each.context else "i"
+            yield Routine(_SYMBOLS.get(name, name), arguments, each.result.oid, volatility, each.strict)
+
+
+def builtin_casts() -> Iterator[tuple[int, int, str]]:
+    """Yield the source, the target and the castcontext of each cast that does not merely go through text."""
+    scalars = [each for each in PG_TYPES if each.type and not each.element and each.kind == "b"]
+    for source in scalars:
+        for target in scalars:
+            conversion = None if source is target else find_conversion(source, target)
+            is_textual = (source.name in STRINGS) != (target.name in STRINGS)
+            if conversion is not None and (conversion.mode is Mode.IMPLICIT or not is_textual):
+                yield source.oid, target.oid, _CAST_CONTEXTS[conversion.mode]

@@ -1,0 +1,23 @@
+"""Planning of a system table in FROM."""
+
+from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.system.relations import system_relations
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.expression.nodes import Field
+from argosy.sql.parser import ast
+from argosy.sql.planner.subquery import PlanContext
+from argosy.sql.planner.system.nodes import SystemScan
+
+
+def system_type(name: str) -> TypeInfo:
+    """Return the type of a system column. The engine has no pg_lsn, whose columns never have a value."""
+    return named_type("text" if name == "pg_lsn" else name).info
+
+
+def system_scan(item: ast.SystemTable, context: PlanContext, nullable: bool) -> SystemScan:
+    """Return a full scan of a system table. `nullable` makes all its fields nullable, for an outer join."""
+    fields = []
+    for position, each in enumerate(system_relations()[item.schema, item.name].columns):
+        kind, _, declared = system_type(each.type_name)
+        fields.append(Field(each.name, kind, nullable or not each.not_null, item.alias, position, declared=declared))
+    return SystemScan(item.schema, item.name, tuple(fields), context.environment(session=True))

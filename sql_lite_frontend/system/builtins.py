@@ -1,0 +1,91 @@
+"""The built-in objects that the catalog lists: functions, collations and operator classes."""
+
+from functools import cache
+from typing import NamedTuple
+
+from argosy.sql.base.postgres.types import PG_TYPES, TYPES_BY_OID, PgType
+from argosy.sql.planner.system.listing import Routine, builtin_routines
+from argosy.sql.system.types import OIDS, format_type
+
+HEAP_OID, BTREE_OID = 2, 403
+DEFAULT_TABLESPACE_OID = 1663
+TABLESPACES = {"pg_default": DEFAULT_TABLESPACE_OID, "pg_global": 1664}
+LANGUAGES = {"internal": 12, "c": 13, "sql": 14}
+# All of them order text by code point.
+COLLATIONS = {"default": 100, "C": 950, "POSIX": 951, "ucs_basic": 962}
+UTF8 = 6
+# The default B-tree operator class of each type, with its OID and that of its family.
+OPERATOR_CLASSES = {
+    "anyarray": (10000, 397), "bool": (10003, 424), "bpchar": (10004, 426), "bytea": (10006, 428), "char": (10007, 429),
+    "date": (3122, 434), "float4": (10012, 1970), "float8": (3123, 1970), "inet": (10015, 1974), "int2": (1979, 1976),
+    "int4": (1978, 1976), "int8": (3124, 1976), "interval": (10022, 1982), "name": (10028, 1994),
+    "numeric": (3125, 1988), "oid": (1981, 1989), "text": (3126, 1994), "time": (10038, 1996),
+    "timestamptz": (3127, 434), "timestamp": (3128, 434), "uuid": (10065, 2968), "jsonb": (10088, 4033),
+}  # fmt: skip
+FIRST_FUNCTION_OID, FIRST_OPERATOR_OID = 14_000, 7_000  # Clients take OIDs from 16,384 for those of users' objects.
+_JOINED_PREFIXES = ("bool", "bytea", "char", "name", "int", "text", "oid", "float", "reg", "bpchar", "varchar", "ts")
+_JOINED_NAMES = ("tid", "xid", "cid", "unknown", "aclitem")
+
+
+class TypeFunctions(NamedTuple):
+    """The names of the functions that convert a type's values. Some drivers choose a codec by these names."""
+
+    input: str
+    output: str
+    receive: str
+    send: str
+
+
+def type_functions(kind: PgType) -> TypeFunctions:
+    """Return the names that PostgreSQL has for the conversions of a type."""
+    name = "array" if kind.name.startswith("_") else {"money": "cash", "polygon": "poly"}.get(kind.name, kind.name)
+    is_joined = name in _JOINED_NAMES or (name.startswith(_JOINED_PREFIXES) and not name.startswith("inter"))
+    return TypeFunctions(*(name + "_" * (not is_joined) + each for each in ("in", "out", "recv", "send")))
+
+
+def operator_class(type_oid: int) -> int:
+    """Return the OID of the operator class that an index on this type has."""
+    kind = TYPES_BY_OID[type_oid]
+    name = "anyarray" if kind.element else "oid" if kind.name.startswith("reg") else kind.name
+    return OPERATOR_CLASSES.get(name, OPERATOR_CLASSES["text"])[0]
+
+
+def _conversions() -> list[Routine]:
+    cstring, internal, routines = OIDS["cstring"], OIDS["internal"], []
+    for names, oid in {type_functions(each): each.oid for each in PG_TYPES}.items():
+        is_array = names.input == "array_in"
+        oid, extra = (OIDS["anyarray"], (OIDS["oid"], OIDS["int4"])) if is_array else (oid, ())
+        signatures = ((cstring, *extra), oid), ((oid,), cstring), ((internal, *extra), oid), ((oid,), OIDS["bytea"])
+        routines += [Routine(name, *signature) for name, signature in zip(names, signatures, strict=True)]
+    return routines
+
+
+@cache
+def functions() -> dict[int, Routine]:
+    """Return the built-in functions by OID. The OIDs are the same for all sessions of one release."""
+    handlers = (
+        Routine(each, (OIDS["internal"],), OIDS["internal"])
+        for each in ("heap_tableam_handler", "bthandler", "array_subscript_handler")
+    )
+    named = (each for each in builtin_routines() if not each.is_operator)
+    return dict(enumerate(sorted({*_conversions(), *handlers, *named}), FIRST_FUNCTION_OID))
+
+
+@cache
+def operators() -> dict[int, Routine]:
+    """Return the built-in operators by OID."""
+    return dict(enumerate(sorted({each for each in builtin_routines() if each.is_operator}), FIRST_OPERATOR_OID))
+
+
+@cache
+def oids_by_name() -> dict[str, list[int]]:
+    """Return the OIDs of the functions and the operators with each name."""
+    found: dict[str, list[int]] = {}
+    for oid, each in (functions() | operators()).items():
+        found.setdefault(each.name, []).append(oid)
+    return found
+
+
+def argument_list(routine: Routine, separator: str = ", ") -> str:
+    """Return the argument types of a function or an operator."""
+    return separator.join(map(format_type, routine.arguments))

@@ -1,0 +1,94 @@
+"""The inputs from which system tables and functions are computed."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from argosy.sql.base.system.backend import Backend, Role
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.system.objects import FIRST_ROLE_OID, OWNER_OID, CatalogObjects, Relation
+
+
+@dataclass(eq=False, slots=True)
+class TableRows:
+    """The rows of a system table, with the hash indexes that statements have needed, by column positions."""
+
+    rows: Rows
+    indexes: dict[tuple[int, ...], dict[tuple[Any, ...], Rows]] = field(default_factory=dict)
+
+    def find(self, positions: tuple[int, ...], values: tuple[Any, ...]) -> Rows:
+        """Return the rows whose columns at `positions` equal `values`."""
+        if not positions:
+            return self.rows
+        index = self.indexes.get(positions)
+        if index is None:
+            index = {}
+            for row in self.rows:
+                index.setdefault(tuple([row[each] for each in positions]), []).append(row)
+            self.indexes[positions] = index
+        return [] if None in values else index.get(values, [])
+
+
+@dataclass(eq=False, slots=True)
+class CatalogCache:
+    """The objects of one catalog version, and the rows that were computed from them. All sessions share it.
+
+    `tables` holds each table's rows with the user and the database that they name, or with None if they name neither.
+    """
+
+    objects: CatalogObjects
+    tables: dict[int, tuple[tuple[str, str] | None, TableRows]] = field(default_factory=dict)
+
+
+class Size(NamedTuple):
+    """The estimated size of a table's rows or of an index's entries."""
+
+    rows: int
+    bytes: int
+
+
+class SystemContext(ABC):
+    """The catalog and the session as one statement sees them.
+
+    The executor implements the methods that read the database. They may interrupt the statement and start it again
+    (sql_lite_frontend/executor/generation/calls.py), so their callers must have no side effects.
+    """
+
+    def __init__(self, backend: Backend) -> None:
+        self.backend = backend
+        self.statement_tables: dict[int, TableRows] = {}  # the tables that the statement has read, by OID
+
+    @abstractmethod
+    def cache(self) -> CatalogCache:
+        """Return the cache of the statement's catalog version."""
+
+    @abstractmethod
+    def size(self, relation: Relation) -> Size:
+        """Return the size of a table or an index."""
+
+    @abstractmethod
+    def last_value(self, sequence: Relation) -> int | None:
+        """Return the last value that was drawn from a sequence, or None if there is none."""
+
+    @abstractmethod
+    def setting(self, name: str) -> str:
+        """Return the value of a setting."""
+
+    @abstractmethod
+    def now(self) -> float:
+        """Return the time of the transaction in seconds since the Unix epoch."""
+
+    @cached_property
+    def objects(self) -> CatalogObjects:
+        """The relations and constraints."""
+        return self.cache().objects
+
+    @cached_property
+    def roles(self) -> Mapping[int, Role]:
+        """The users that the session may know about, by OID: its own and, for an admin, all others."""
+        backend = self.backend
+        others = backend.roles() if backend.is_admin else ()
+        own = Role(backend.user, 0, backend.is_admin, True, backend.can_write)
+        return {OWNER_OID: own} | {FIRST_ROLE_OID + each.number: each for each in others if each.name != own.name}

@@ -1,0 +1,196 @@
+"""The functions that describe objects: their definitions, comments and properties."""
+
+from collections.abc import Callable, Collection
+from functools import partial
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.types import TYPES_BY_OID
+from argosy.sql.base.system.named_oid import NamedOid
+from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.base.system.signatures import VISIBILITY_KINDS
+from argosy.sql.system import builtins, types
+from argosy.sql.system.context import SystemContext
+from argosy.sql.system.functions.lookup import to_alias
+from argosy.sql.system.objects import Attribute, Relation
+from argosy.sql.system.printing import definitions
+from argosy.sql.system.printing.expressions import BOOL
+from argosy.sql.system.rows.relations import PG_CLASS
+from argosy.sql.system.rows.tables import table_rows
+
+ALL_WRITES = 28  # the bits of UPDATE, INSERT and DELETE in the result of pg_relation_is_updatable
+_INDEX_METHOD_PROPERTIES = {
+    "can_order": True, "can_unique": True, "can_multi_col": True, "can_exclude": False, "can_include": True,
+}  # fmt: skip
+
+
+def find_relation(context: SystemContext, name_or_oid: str | int, kinds: str = "rvSi") -> Relation | None:
+    """Return the relation if it is of one of `kinds`, or else None. Raises 42P01 for a name that does not exist."""
+    oid = to_alias("regclass", context, name_or_oid) if isinstance(name_or_oid, str) else name_or_oid
+    relation = context.objects.relations.get(oid)
+    return relation if relation is not None and relation.kind in kinds else None
+
+
+def require_attribute(relation: Relation, name: str) -> Attribute:
+    """Return a column. Raises 42703."""
+    attribute = relation.attribute(name)
+    if attribute is None:
+        raise SqlError("42703", f'column "{name[:63]}" of relation "{relation.name}" does not exist')
+    return attribute
+
+
+def _expression(context: SystemContext, handle: str, _: int, pretty: bool = False) -> str | None:
+    """Return the text of the expression for which `node_tree` has made a handle."""
+    objects, (kind, _space, digits) = context.objects, handle.strip("{}").partition(" ")
+    oid = int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 12 else 0
+    if kind == "DEFAULT" and oid in objects.defaults:
+        return definitions.default_text(*objects.defaults[oid], pretty)
+    if kind == "CHECK" and oid in objects.constraints and objects.constraints[oid].kind == "c":
+        return definitions.check_text(objects.constraints[oid], pretty)
+    index = objects.relations.get(oid)
+    if index is None or index.table is None:
+        return None
+    if kind == "PREDICATE" and index.source.predicate:
+        return definitions.print_expression(index.table, index.source.predicate, pretty, BOOL).text
+    return ", ".join(
+        definitions.print_expression(index.table, each.text, pretty).text for each in index.source.expressions
+    )
+
+
+def _constraint(context: SystemContext, oid: int, pretty: bool = False) -> str | None:
+    constraint = context.objects.constraints.get(oid)
+    return None if constraint is None else definitions.constraint_definition(constraint, pretty)
+
+
+def _index(context: SystemContext, oid: int, column: int = 0, pretty: bool = False) -> str | None:
+    index = find_relation(context, oid, "i")
+    if index is None:
+        return None
+    if column == 0:
+        return definitions.index_definition(index, pretty)
+    return dict(enumerate(definitions.index_keys(index, pretty), 1)).get(column, "")
+
+
+def _view(context: SystemContext, name_or_oid: str | int, _: Any = None) -> str | None:
+    view = find_relation(context, name_or_oid, "v")
+    return None if view is None else definitions.view_definition(view)
+
+
+def _rule(context: SystemContext, oid: int, _: bool = False) -> str | None:
+    view = context.objects.rules.get(oid)
+    if view is None:
+        return None
+    return f'CREATE RULE "_RETURN" AS\n    ON SELECT TO {view.text} DO INSTEAD {definitions.view_definition(view)}'
+
+
+def _serial_sequence(context: SystemContext, table: str, column: str) -> str | None:
+    relation = context.objects.relations.get(to_alias("regclass", context, table))
+    sequence = "" if relation is None else require_attribute(relation, column).column.sequence
+    return f"{PUBLIC}.{quote_name(sequence)}" if sequence else None
+
+
+def _function(describe: Callable[[Any], str]) -> Callable[[SystemContext, int], str | None]:
+    return lambda _, oid: describe(builtins.functions()[oid]) if oid in builtins.functions() else None
+
+
+def _function_definition(routine: Any) -> str:
+    head = f"CREATE OR REPLACE FUNCTION {PG_CATALOG}.{quote_name(routine.name)}({builtins.argument_list(routine)})"
+    body = f"AS $function${routine.name}$function$"
+    return f"{head}\n RETURNS {types.format_type(routine.result)}\n LANGUAGE internal\n{body}\n"
+
+
+def _description(context: SystemContext, key: dict[int, int]) -> str | None:
+    rows = table_rows(system_relations()[PG_CATALOG, "pg_description"], context).find(tuple(key), tuple(key.values()))
+    return rows[0][3] if rows else None
+
+
+def _object_description(context: SystemContext, oid: int, catalog: str | None = None) -> str | None:
+    if catalog is None:
+        return _description(context, {0: oid, 2: 0})
+    relation = system_relations().get((PG_CATALOG, catalog))
+    return None if relation is None else _description(context, {0: oid, 1: relation.oid, 2: 0})
+
+
+def _builtin_visibility(oids: Callable[[], Collection[int]]) -> Callable[[SystemContext, int], bool | None]:
+    return lambda _, oid: True if oid in oids() else None
+
+
+def _relation_property(compute: Callable[[Relation], Any], context: SystemContext, oid: int, *_: Any) -> Any:
+    relation = context.objects.relations.get(oid)
+    return None if relation is None else compute(relation)
+
+
+def _column_is_updatable(context: SystemContext, oid: int, number: int, _: bool) -> bool:
+    relation = context.objects.relations.get(oid)
+    return relation is not None and relation.is_writable and number > 0
+
+
+def _replica_identity(context: SystemContext, oid: int) -> NamedOid | None:
+    table = find_relation(context, oid, "r")
+    keys = [each for each in table.indexes if each.source.is_primary] if table else []
+    return to_alias("regclass", context, keys[0].oid) if keys else None
+
+
+def _index_column_property(context: SystemContext, oid: int, column: int, name: str) -> bool | None:
+    index = find_relation(context, oid, "i")
+    if index is None or not 1 <= column <= len(index.source.columns):
+        return None
+    descending = column - 1 in index.source.descending
+    properties = dict(asc=not descending, desc=descending, nulls_first=descending, nulls_last=not descending)
+    constant = dict(orderable=True, distance_orderable=False, returnable=True, search_array=True, search_nulls=True)
+    return (properties | constant).get(name.lower())
+
+
+def _pure(function: Callable[..., Any]) -> Callable[..., Any]:
+    return lambda _, *arguments: function(*arguments)
+
+
+# These describe kinds of objects that Argosy lacks, so no OID has a description.
+_OF_MISSING_OBJECTS = (
+    "pg_get_triggerdef", "pg_get_partkeydef", "pg_get_partition_constraintdef", "pg_get_statisticsobjdef",
+    "pg_get_statisticsobjdef_columns", "pg_get_function_sqlbody", "pg_partition_root", "shobj_description",
+    "pg_relation_filepath", "pg_stat_get_numscans", *(f"pg_{each}_is_visible" for each in VISIBILITY_KINDS),
+)  # fmt: skip
+
+FUNCTIONS: dict[str, Callable[..., Any]] = {
+    **dict.fromkeys(_OF_MISSING_OBJECTS, lambda *_: None),
+    "format_type": _pure(types.format_type),
+    "oidvectortypes": lambda _, oids: ", ".join(map(types.format_type, oids.items)),
+    "pg_get_expr": _expression,
+    "pg_get_constraintdef": _constraint,
+    "pg_get_indexdef": _index,
+    "pg_get_viewdef": _view,
+    "pg_get_ruledef": _rule,
+    "pg_get_serial_sequence": _serial_sequence,
+    "pg_get_functiondef": _function(_function_definition),
+    "pg_get_function_result": _function(lambda routine: types.format_type(routine.result)),
+    "pg_get_function_arguments": _function(builtins.argument_list),
+    "pg_get_function_identity_arguments": _function(builtins.argument_list),
+    "obj_description": _object_description,
+    "col_description": lambda context, oid, number: _description(context, {0: oid, 1: PG_CLASS, 2: number}),
+    "pg_table_is_visible": partial(_relation_property, lambda relation: relation.is_visible),
+    "pg_type_is_visible": _builtin_visibility(lambda: TYPES_BY_OID),
+    "pg_function_is_visible": _builtin_visibility(builtins.functions),
+    "pg_operator_is_visible": _builtin_visibility(builtins.operators),
+    "pg_collation_is_visible": _builtin_visibility(builtins.COLLATIONS.values),
+    "pg_opclass_is_visible": _builtin_visibility(lambda: [oid for oid, _ in builtins.OPERATOR_CLASSES.values()]),
+    "pg_opfamily_is_visible": _builtin_visibility(lambda: [oid for _, oid in builtins.OPERATOR_CLASSES.values()]),
+    "pg_relation_is_publishable": partial(_relation_property, lambda relation: relation.is_writable),
+    "pg_relation_filenode": partial(
+        _relation_property, lambda relation: None if relation.kind == "v" else relation.oid
+    ),
+    "pg_relation_is_updatable": lambda context, oid, _: ALL_WRITES * _column_is_updatable(context, oid, 1, False),
+    "pg_column_is_updatable": _column_is_updatable,
+    "pg_get_replica_identity_index": _replica_identity,
+    "pg_index_column_has_property": _index_column_property,
+    "pg_indexam_has_property": lambda _, oid, name: (
+        _INDEX_METHOD_PROPERTIES.get(name.lower()) if oid == builtins.BTREE_OID else None
+    ),
+    "_pg_char_max_length": _pure(types.character_length),
+    "_pg_char_octet_length": _pure(types.octet_length),
+    "_pg_numeric_precision": _pure(types.numeric_precision),
+    "_pg_numeric_precision_radix": _pure(types.numeric_radix),
+    "_pg_numeric_scale": _pure(types.numeric_scale),
+    "_pg_datetime_precision": _pure(types.datetime_precision),
+}

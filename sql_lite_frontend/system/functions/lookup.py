@@ -1,0 +1,131 @@
+"""The casts from names and OIDs to the reg* types, and the to_reg* functions."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.numbers import OID_LIMIT
+from argosy.sql.base.postgres.types import TYPES_BY_OID
+from argosy.sql.base.system.named_oid import NamedOid, named_oid
+from argosy.sql.base.system.names import parse_name, quote_name, split_types
+from argosy.sql.base.system.relations import PG_CATALOG
+from argosy.sql.planner.system.listing import Routine
+from argosy.sql.system import builtins
+from argosy.sql.system.context import SystemContext
+from argosy.sql.system.objects import NAMESPACES
+from argosy.sql.system.types import format_type, parse_type
+
+
+class AliasType(NamedTuple):
+    """A reg* type: the lookups in both directions, which return None for a missing object, and the error for one."""
+
+    find_oid: Callable[[SystemContext, str], int | None]
+    find_name: Callable[[SystemContext, int], str | None]
+    noun: str
+    state: str = "42704"
+
+
+def _relation_oid(context: SystemContext, text: str) -> int | None:
+    relation = context.objects.find(*parse_name(text))
+    return None if relation is None else relation.oid
+
+
+def _relation_name(context: SystemContext, oid: int) -> str | None:
+    relation = context.objects.relations.get(oid)
+    return None if relation is None else relation.text
+
+
+def _type_oid(_: Any, text: str) -> int | None:
+    found = parse_type(text)
+    return None if found is None else found[0].oid
+
+
+def _listed(oids: Callable[[SystemContext], Mapping[str, int]], noun: str, state: str = "42704") -> AliasType:
+    """Return the type for objects that are listed by name."""
+
+    def find_oid(context: SystemContext, text: str) -> int | None:
+        schema, name = parse_name(text)
+        return oids(context).get(name) if schema in ("", PG_CATALOG) else None
+
+    def find_name(context: SystemContext, oid: int) -> str | None:
+        return next((quote_name(name) for name, each in oids(context).items() if each == oid), None)
+
+    return AliasType(find_oid, find_name, noun, state)
+
+
+def _routines(routines: Callable[[], Mapping[int, Routine]], noun: str, with_arguments: bool) -> AliasType:
+    """Return the type for functions or operators, which are named with or without their argument types."""
+
+    def find_oid(context: SystemContext, text: str) -> int | None:
+        head, _, arguments = text.partition("(") if with_arguments else (text, "", "")
+        schema, name = parse_name(head)
+        oids = [each for each in builtins.oids_by_name().get(name, ()) if each in routines()]
+        if with_arguments:
+            types = tuple(_type_oid(context, each) for each in split_types(arguments) if each.lower() != "none")
+            oids = [each for each in oids if routines()[each].arguments == types]
+        return oids[0] if len(oids) == 1 and schema in ("", PG_CATALOG) else None
+
+    def find_name(_: SystemContext, oid: int) -> str | None:
+        routine = routines().get(oid)
+        if routine is None:
+            return None
+        name = routine.name if routine.is_operator else quote_name(routine.name)
+        if with_arguments:
+            return f"{name}({builtins.argument_list(routine, ',')})"
+        return name if len(builtins.oids_by_name()[routine.name]) == 1 else f"{PG_CATALOG}.{name}"
+
+    return AliasType(find_oid, find_name, noun, "42883")
+
+
+ALIAS_TYPES = {
+    "regclass": AliasType(_relation_oid, _relation_name, "relation", "42P01"),
+    "regtype": AliasType(_type_oid, lambda _, oid: format_type(oid) if oid in TYPES_BY_OID else None, "type"),
+    "regnamespace": _listed(lambda _: NAMESPACES, "schema", "3F000"),
+    "regrole": _listed(lambda context: {each.name: oid for oid, each in context.roles.items()}, "role"),
+    "regcollation": _listed(lambda _: builtins.COLLATIONS, "collation"),
+    "regproc": _routines(builtins.functions, "function", False),
+    "regprocedure": _routines(builtins.functions, "function", True),
+    "regoper": _routines(builtins.operators, "operator", False),
+    "regoperator": _routines(builtins.operators, "operator", True),
+}
+
+
+def to_alias(type_name: str, context: SystemContext, value: str | int) -> NamedOid:
+    """Cast a name, an OID or the digits of an OID to a reg* type. Raises an error if no object has the name."""
+    kind = ALIAS_TYPES[type_name]
+    if isinstance(value, str):
+        if value.isascii() and value.isdigit() and len(value) <= len(str(OID_LIMIT)) and int(value) < OID_LIMIT:
+            value = int(value)
+        elif (oid := 0 if value == "-" else kind.find_oid(context, value)) is None:
+            shown = value if type_name not in ("regclass", "regnamespace", "regrole") else _unquoted(value)
+            raise SqlError(kind.state, f'{kind.noun} "{shown[:130]}" does not exist')
+        else:
+            value = oid
+    return named_oid(value, kind.find_name(context, value))
+
+
+def _unquoted(text: str) -> str:
+    return ".".join(filter(None, parse_name(text)))
+
+
+def _try_alias(kind: AliasType, context: SystemContext, text: str) -> NamedOid | None:
+    try:
+        oid = kind.find_oid(context, text)
+    except SqlError as error:
+        if error.state != "42602":
+            raise
+        return None
+    return None if oid is None else named_oid(oid, kind.find_name(context, oid))
+
+
+def _type_modifier(_: SystemContext, text: str) -> int | None:
+    found = parse_type(text)
+    return None if found is None else found[1]
+
+
+FUNCTIONS: dict[str, Callable[..., Any]] = {
+    **{name: partial(to_alias, name) for name in ALIAS_TYPES},
+    **{f"to_{name}": partial(_try_alias, kind) for name, kind in ALIAS_TYPES.items()},
+    "to_regtypemod": _type_modifier,
+}

@@ -1,0 +1,108 @@
+"""The has_*_privilege functions. A user's `read` or `write` role covers all tables, and there are no finer rights."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.types import TYPES_BY_OID
+from argosy.sql.base.system.backend import Role
+from argosy.sql.base.system.relations import PUBLIC
+from argosy.sql.system import builtins
+from argosy.sql.system.context import SystemContext
+from argosy.sql.system.functions.definitions import find_relation, require_attribute
+from argosy.sql.system.functions.lookup import to_alias
+from argosy.sql.system.objects import DATABASE_OID, NAMESPACES, OWNER_OID
+
+_NOBODY = Role(PUBLIC, 0, False, False, False)
+_COLUMN_WRITES = "insert update references"
+# For each kind of object, the privileges of a user who may read, of one who may write, and those that no one has.
+_PRIVILEGES = {
+    "table": ("select", f"{_COLUMN_WRITES} delete truncate trigger maintain", ""),
+    "any_column": ("select", _COLUMN_WRITES, ""),
+    "sequence": ("select", "usage update", ""),
+    "schema": ("usage", "create", ""),
+    "database": ("connect", "create", "temp temporary"),
+    "function": ("execute", "", ""),
+    "tablespace": ("", "create", ""),
+    **dict.fromkeys(("type", "language", "server", "foreign_data_wrapper"), ("usage", "", "")),
+}
+_GRANT_OPTION = " with grant option"
+
+
+def _role(context: SystemContext, user: str | int) -> Role:
+    """Return the rights of a user. One that the session may not know about does not exist for it."""
+    if isinstance(user, int) or user == PUBLIC:
+        return context.roles.get(user, _NOBODY) if isinstance(user, int) else _NOBODY
+    for each in context.roles.values():
+        if each.name == user:
+            return each
+    raise SqlError("42704", f'role "{user[:63]}" does not exist')
+
+
+def _holds_any(role: Role, kind: str, privileges: str, is_writable: bool) -> bool:
+    reads, writes, unavailable = (each.split() for each in _PRIVILEGES[kind])
+    held = False
+    for each in (each.strip().lower() for each in privileges.split(",")):
+        name = each.removesuffix(_GRANT_OPTION)
+        if name not in (*reads, *writes, *unavailable):
+            raise SqlError("22023", f'unrecognized privilege type: "{each[:63]}"')
+        has_right = role.can_read if name in reads else name in writes and role.can_write and is_writable
+        held = held or (has_right and (name == each or role.is_admin))
+    return held
+
+
+def _is_writable(context: SystemContext, kind: str, target: str | int) -> bool | None:
+    """Return whether the `write` role applies to an object, or None if no object has this OID."""
+    if kind in ("table", "any_column", "sequence"):
+        relation = find_relation(context, target)
+        if relation is not None and kind == "sequence" and relation.kind != "S":
+            raise SqlError("42809", f'"{relation.name}" is not a sequence')
+        return None if relation is None else relation.schema == PUBLIC
+    if kind in ("function", "type"):
+        alias, oids = ("regtype", TYPES_BY_OID) if kind == "type" else ("regprocedure", builtins.functions())
+        return False if to_alias(alias, context, target) in oids else None
+    oids_by_name = {
+        "schema": NAMESPACES, "database": {context.backend.database: DATABASE_OID}, "language": builtins.LANGUAGES,
+        "tablespace": builtins.TABLESPACES,
+    }.get(kind, {})  # fmt: skip
+    if isinstance(target, str) and target not in oids_by_name:
+        state = {"schema": "3F000", "database": "3D000"}.get(kind, "42704")
+        raise SqlError(state, f'{kind.replace("_", " ")} "{target[:63]}" does not exist')
+    oid = oids_by_name[target] if isinstance(target, str) else target
+    return (kind != "schema" or oid == NAMESPACES[PUBLIC]) if oid in oids_by_name.values() else None
+
+
+def _has_privilege(kind: str, context: SystemContext, *arguments: Any) -> bool | None:
+    user, target, privileges = (OWNER_OID, *arguments)[-3:]
+    role, is_writable = _role(context, user), _is_writable(context, kind, target)
+    return None if is_writable is None else _holds_any(role, kind, privileges, is_writable)
+
+
+def _has_column_privilege(context: SystemContext, *arguments: Any) -> bool | None:
+    user, table, column, privileges = (OWNER_OID, *arguments)[-4:]
+    relation = find_relation(context, table)
+    if relation is None:
+        return None
+    number = require_attribute(relation, column).number if isinstance(column, str) else column
+    exists = 1 <= number <= len(relation.attributes)
+    return _has_privilege("any_column", context, user, table, privileges) if exists else None
+
+
+def _has_role(context: SystemContext, *arguments: Any) -> bool:
+    user, other, _ = (OWNER_OID, *arguments)[-3:]
+    role = _role(context, user)
+    return _role(context, other) is role or role.is_admin
+
+
+def _row_security_active(context: SystemContext, table: str | int) -> bool:
+    find_relation(context, table)
+    return False
+
+
+FUNCTIONS: dict[str, Callable[..., Any]] = {
+    **{f"has_{kind}_privilege": partial(_has_privilege, kind) for kind in _PRIVILEGES},
+    "has_column_privilege": _has_column_privilege,
+    "pg_has_role": _has_role,
+    "row_security_active": _row_security_active,
+}

@@ -1,0 +1,240 @@
+"""The objects of one catalog version as PostgreSQL presents them: relations and constraints with OIDs.
+
+A table, view or sequence has the OID that follows from its id, which no change of it alters. An index, a constraint, a
+default or a view's rule has a hash of its owner's id and its own. Checks and foreign keys have no id, so their name
+takes its place. Columns are numbered by position, and a hidden row id is left out together with its primary key.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Any, NamedTuple
+from zlib import crc32
+
+from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.planner.system.tables import system_type
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
+from argosy.sql.system.types import type_key
+
+NAMESPACES = {PG_CATALOG: 11, PUBLIC: 2200, INFORMATION_SCHEMA: 13318}
+# Argosy's objects have no owner. Each session sees its own user under this OID, as the owner of everything.
+OWNER_OID = 10
+DATABASE_OID = 16384
+FIRST_ROLE_OID, FIRST_OBJECT_OID, FIRST_MEMBER_OID = 1 << 15, 1 << 17, 1 << 30
+OID_MAX = (1 << 31) - 1  # Some clients read OIDs as signed integers.
+
+
+class Attribute(NamedTuple):
+    """A column of a relation. `number` counts from 1."""
+
+    number: int
+    column: Column
+    type_oid: int
+    modifier: int
+
+
+@dataclass(eq=False, slots=True)
+class Relation:
+    """A row of pg_class. `kind` is its relkind, and `source` is its descriptor, or None for a system relation.
+
+    An index has the relation of its `table`. A table has `indexes` and `constraints`, and `is_referenced` if a foreign
+    key refers to it. A sequence that belongs to a column has an `owner`.
+    """
+
+    oid: int
+    schema: str
+    name: str
+    kind: str
+    attributes: tuple[Attribute, ...]
+    source: Any = None
+    comment: str = ""
+    table: "Relation | None" = None
+    indexes: list["Relation"] = field(default_factory=list)
+    constraints: list["Constraint"] = field(default_factory=list)
+    is_referenced: bool = False
+    owner: tuple["Relation", Attribute] | None = None
+
+    @property
+    def text(self) -> str:
+        """The name as regclass writes it, with the schema if that is not in the search path."""
+        is_hidden = self.schema == INFORMATION_SCHEMA or not self.is_visible
+        return f"{self.schema}.{quote_name(self.name)}" if is_hidden else quote_name(self.name)
+
+    @property
+    def is_visible(self) -> bool:
+        """Whether the name alone refers to this relation."""
+        return self.schema == PG_CATALOG or (
+            self.schema == PUBLIC and (PG_CATALOG, self.name) not in system_relations()
+        )
+
+    @property
+    def is_writable(self) -> bool:
+        """Whether statements can change its rows."""
+        return isinstance(self.source, Table)
+
+    @property
+    def has_triggers(self) -> bool:
+        """Whether PostgreSQL would enforce foreign keys with triggers here. Only then does psql look for those keys."""
+        return self.is_referenced or any(each.kind == "f" for each in self.constraints)
+
+    def attribute(self, name: str) -> Attribute | None:
+        """Return the column with this name, or None."""
+        return next((each for each in self.attributes if each.column.name == name), None)
+
+
+@dataclass(eq=False, slots=True)
+class Constraint:
+    """A row of pg_constraint. `kind` is its contype, and `columns` holds column numbers.
+
+    `index` enforces a key, or is the parent's index that a foreign key refers to. A foreign key has no `parent` while
+    that table does not exist, which Argosy's dialect allows.
+    """
+
+    oid: int
+    name: str
+    kind: str
+    table: Relation
+    columns: tuple[int, ...]
+    source: Any
+    comment: str = ""
+    index: Relation | None = None
+    parent: Relation | None = None
+    parent_columns: tuple[int, ...] = ()
+
+
+def _attributes(columns: Iterable[Column]) -> tuple[Attribute, ...]:
+    return tuple(Attribute(number, each, *type_key(each)) for number, each in enumerate(columns, 1))
+
+
+@cache
+def _system_relations() -> tuple[Relation, ...]:
+    relations = []
+    for each in system_relations().values():
+        typed = ((column, system_type(column.type_name)) for column in each.columns)
+        columns = (Column(column.name, info.type, column.not_null, declared=info.declared) for column, info in typed)
+        relations.append(Relation(each.oid, each.schema, each.name, "v" if each.is_view else "r", _attributes(columns)))
+    return tuple(relations)
+
+
+class CatalogObjects:
+    """All relations and constraints by OID, in the order of creation. `defaults` has the columns with an expression."""
+
+    def __init__(self, tables: Iterable[Table], views: Iterable[View], sequences: Iterable[Sequence]) -> None:
+        self.relations = {each.oid: each for each in _system_relations()}
+        self.constraints: dict[int, Constraint] = {}
+        self.defaults: dict[int, tuple[Relation, Attribute]] = {}
+        self.rules: dict[int, Relation] = {}
+        self.by_name = {(each.schema, each.name): each for each in self.relations.values()}
+        self._member_oids: set[int] = set()
+        sources: list[Table | View | Sequence] = [*tables, *views, *sequences]
+        created = [self._add_object(each) for each in sorted(sources, key=lambda each: each.id)]
+        self.tables = [each for each in created if each.kind == "r"]
+        self.views = [each for each in created if each.kind == "v"]
+        self.sequences = [each for each in created if each.kind == "S"]
+        for table in self.tables:
+            self._add_members(table)
+        for table in self.tables:
+            for key in table.source.foreign_keys:
+                self._add_foreign_key(table, key)
+        for view in self.views:
+            self.rules[self._member_oid(view, "rule", 0)] = view
+
+    @property
+    def indexes(self) -> list[Relation]:
+        """The indexes of all tables."""
+        return [index for table in self.tables for index in table.indexes]
+
+    def find(self, schema: str, name: str) -> Relation | None:
+        """Return the relation with this name, or None. An empty schema stands for the search path."""
+        if schema:
+            return self.by_name.get((schema, name))
+        return self.by_name.get((PG_CATALOG, name)) or self.by_name.get((PUBLIC, name))
+
+    def _member_oid(self, owner: Relation, kind: str, key: int | str) -> int:
+        oid = FIRST_MEMBER_OID + crc32(f"{owner.oid} {kind} {key}".encode()) % (OID_MAX - FIRST_MEMBER_OID)
+        while oid in self._member_oids:
+            oid += 1
+        self._member_oids.add(oid)
+        return oid
+
+    def _add(self, relation: Relation) -> Relation:
+        self.relations[relation.oid] = relation
+        self.by_name.setdefault((PUBLIC, relation.name), relation)  # Argosy's indexes have names of their own.
+        return relation
+
+    def _add_object(self, source: Table | View | Sequence) -> Relation:
+        if isinstance(source, Sequence):
+            kind, columns = "S", _sequence_columns()
+        else:
+            kind, columns = ("r", source.visible_columns) if isinstance(source, Table) else ("v", source.columns)
+        oid = FIRST_OBJECT_OID + source.id
+        return self._add(Relation(oid, PUBLIC, source.name, kind, _attributes(columns), source, source.comment))
+
+    def _add_members(self, relation: Relation) -> None:
+        table: Table = relation.source
+        if not table.has_hidden_key:
+            self._add_index(relation, table.primary_index, table.primary_key_constraint, table.primary_key_comment)
+        for index in table.indexes:
+            self._add_index(relation, index, index.name, index.comment)
+        for check in table.checks:
+            self._add_constraint(relation, "c", check.name, (), check, check.comment)
+        for attribute in relation.attributes:
+            column = attribute.column
+            if (column.has_default and not identity_code(column)) or column.generated:
+                self.defaults[self._member_oid(relation, "default", column.id)] = relation, attribute
+            if column.sequence and (sequence := self.find(PUBLIC, column.sequence)):
+                sequence.owner = relation, attribute
+
+    def _add_index(self, relation: Relation, index: Index, name: str, comment: str) -> None:
+        columns = [
+            relation.source.columns[each]
+            if each < FIRST_EXPRESSION
+            else Column("expr", index.expressions[each - FIRST_EXPRESSION].type, False)
+            for each in (*index.columns, *index.included)
+        ]
+        oid, is_key = self._member_oid(relation, "index", index.id), index.is_primary or index.constraint
+        created = self._add(Relation(oid, PUBLIC, name, "i", _attributes(columns), index, comment, relation))
+        relation.indexes.append(created)
+        if is_key:
+            kind, numbers = "p" if index.is_primary else "u", tuple(each + 1 for each in index.columns)
+            self._add_constraint(relation, kind, name, numbers, index, comment).index = created
+
+    def _add_constraint(
+        self,
+        table: Relation,
+        kind: str,
+        name: str,
+        columns: tuple[int, ...],
+        source: Index | Check | ForeignKey,
+        comment: str,
+    ) -> Constraint:
+        oid = self._member_oid(table, kind, source.id if isinstance(source, Index) else name)
+        constraint = self.constraints[oid] = Constraint(oid, name, kind, table, columns, source, comment)
+        table.constraints.append(constraint)
+        return constraint
+
+    def _add_foreign_key(self, table: Relation, key: ForeignKey) -> None:
+        numbers = tuple(each + 1 for each in table.source.positions_of(key.column_ids))
+        constraint = self._add_constraint(table, "f", key.name, numbers, key, key.comment)
+        parent = self.find(PUBLIC, key.parent)
+        if parent is None or parent.kind != "r":
+            return
+        constraint.parent, parent.is_referenced = parent, True
+        named = [each.number - 1 for each in map(parent.attribute, key.parent_columns) if each is not None]
+        positions = named if key.parent_columns else parent.source.primary_key
+        constraint.parent_columns = tuple(each + 1 for each in positions if each < len(parent.attributes))
+        unique = (each for each in parent.indexes if each.source.unique and each.source.is_plain)
+        constraint.index = next((each for each in unique if sorted(each.source.columns) == sorted(positions)), None)
+
+
+def identity_code(column: Column) -> str:
+    """Return a column's attidentity. An AUTOINCREMENT key behaves like GENERATED BY DEFAULT."""
+    if column.identity == "always":
+        return "a"
+    return "d" if column.autoincrement or column.identity in ("by default", "autoincrement") else ""
+
+
+def _sequence_columns() -> tuple[Column, ...]:
+    named = ("last_value", "int8"), ("log_cnt", "int8"), ("is_called", "bool")
+    return tuple(Column(name, system_type(type_name).type, True) for name, type_name in named)

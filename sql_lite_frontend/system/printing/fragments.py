@@ -1,0 +1,36 @@
+"""Printed expressions, and the rules by which PostgreSQL puts them in parentheses.
+
+The plain form has parentheses around every operator. The pretty form has them only where the parent asks for them.
+"""
+
+from typing import NamedTuple
+
+# The kinds of fragments besides operators, whose kind is their symbol.
+ATOM, CALL, TEST, QUANTIFIED, AND, OR, NOT = "atom", "call", "test", "quantified", "AND", "OR", "NOT"
+_PRIORITIES = {"+": 1, "-": 1, "*": 2, "/": 2, "%": 2}
+
+
+class Fragment(NamedTuple):
+    """A printed expression and its type's OID, which is 0 if unknown. `literal` is the text of an untyped literal."""
+
+    text: str
+    kind: str
+    type_oid: int
+    literal: str | None = None
+
+
+def operand(child: Fragment, parent: str, pretty: bool, is_left: bool = False) -> str:
+    """Return the text of `child` inside an expression of the kind `parent`."""
+    return child.text if not pretty or _is_simple(child.kind, parent, is_left) else f"({child.text})"
+
+
+def _is_simple(child: str, parent: str, is_left: bool) -> bool:
+    if child in (ATOM, CALL):
+        return True
+    if child in (AND, NOT):
+        return parent in (AND, OR)
+    if child == OR:
+        return parent == OR
+    if child in _PRIORITIES and parent in _PRIORITIES:
+        return _PRIORITIES[child] + is_left > _PRIORITIES[parent]
+    return child != QUANTIFIED and parent in (AND, OR, NOT)

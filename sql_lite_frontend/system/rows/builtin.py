@@ -1,0 +1,111 @@
+"""The tables of pg_catalog that describe the engine: its types, functions, operators and access methods."""
+
+from collections.abc import Iterator
+
+from argosy.sql.base.arrays import vector
+from argosy.sql.base.postgres.types import PG_TYPES
+from argosy.sql.base.system.named_oid import NamedOid, named_oid
+from argosy.sql.base.system.relations import PG_CATALOG
+from argosy.sql.planner.system.listing import builtin_casts
+from argosy.sql.system import builtins
+from argosy.sql.system.context import SystemContext
+from argosy.sql.system.objects import NAMESPACES, OWNER_OID
+from argosy.sql.system.rows.registry import Row, rows_of
+from argosy.sql.system.types import OIDS
+
+NAMESPACE = NAMESPACES[PG_CATALOG]
+FIRST_CAST_OID = 10_100
+
+
+def _function(name: str) -> NamedOid:
+    return named_oid(builtins.oids_by_name()[name][0], name)
+
+
+@rows_of("pg_type")
+def _types(_: SystemContext) -> Iterator[Row]:
+    for each in PG_TYPES:
+        names = ("typinput", "typoutput", "typreceive", "typsend")
+        yield dict(
+            zip(names, map(_function, builtins.type_functions(each)), strict=True),
+            oid=each.oid, typname=each.name, typnamespace=NAMESPACE, typowner=OWNER_OID, typlen=each.length,
+            typbyval=each.by_value, typtype=each.kind, typcategory=each.category, typispreferred=each.preferred,
+            typisdefined=True, typdelim=";" if (each.element or each).name == "box" else ",",
+            typsubscript=_function("array_subscript_handler") if each.element else named_oid(0, None),
+            typelem=each.element.oid if each.element else 0, typarray=each.array_oid, typalign=each.alignment,
+            typstorage=each.storage, typtypmod=-1, typcollation=each.collation,
+        )  # fmt: skip
+
+
+@rows_of("pg_proc")
+def _functions(_: SystemContext) -> Iterator[Row]:
+    for oid, each in builtins.functions().items():
+        yield dict(
+            oid=oid, proname=each.name, pronamespace=NAMESPACE, proowner=OWNER_OID, procost=1.0, prokind="f",
+            prolang=builtins.LANGUAGES["internal"], proisstrict=each.strict, provolatile=each.volatility,
+            proparallel="s", pronargs=len(each.arguments), prorettype=each.result, proargtypes=vector(each.arguments),
+            prosrc=each.name,
+        )  # fmt: skip
+
+
+@rows_of("pg_operator")
+def _operators(_: SystemContext) -> Iterator[Row]:
+    for oid, each in builtins.operators().items():
+        left, right = (0, *each.arguments)[-2:]
+        yield dict(
+            oid=oid, oprname=each.name, oprnamespace=NAMESPACE, oprowner=OWNER_OID, oprkind="b" if left else "l",
+            oprleft=left, oprright=right, oprresult=each.result,
+        )  # fmt: skip
+
+
+@rows_of("pg_cast")
+def _casts(_: SystemContext) -> Iterator[Row]:
+    for oid, (source, target, context) in enumerate(builtin_casts(), FIRST_CAST_OID):
+        yield dict(oid=oid, castsource=source, casttarget=target, castcontext=context, castmethod="i")
+
+
+@rows_of("pg_am")
+def _access_methods(_: SystemContext) -> Iterator[Row]:
+    yield dict(oid=builtins.HEAP_OID, amname="heap", amhandler=_function("heap_tableam_handler"), amtype="t")
+    yield dict(oid=builtins.BTREE_OID, amname="btree", amhandler=_function("bthandler"), amtype="i")
+
+
+@rows_of("pg_opclass")
+def _operator_classes(_: SystemContext) -> Iterator[Row]:
+    for name, (oid, family) in builtins.OPERATOR_CLASSES.items():
+        yield dict(
+            oid=oid, opcmethod=builtins.BTREE_OID, opcname=f"{name.removeprefix('any')}_ops", opcnamespace=NAMESPACE,
+            opcowner=OWNER_OID, opcfamily=family, opcintype=OIDS[name], opcdefault=True,
+        )  # fmt: skip
+
+
+@rows_of("pg_opfamily")
+def _operator_families(_: SystemContext) -> Iterator[Row]:
+    names = {family: name.removeprefix("any") for name, (_, family) in builtins.OPERATOR_CLASSES.items()}
+    for oid, name in (names | {434: "datetime", 1970: "float", 1974: "network", 1976: "integer"}).items():
+        yield dict(
+            oid=oid, opfmethod=builtins.BTREE_OID, opfname=f"{name}_ops", opfnamespace=NAMESPACE, opfowner=OWNER_OID
+        )
+
+
+@rows_of("pg_collation")
+def _collations(_: SystemContext) -> Iterator[Row]:
+    for name, oid in builtins.COLLATIONS.items():
+        provider = {"default": "d", "ucs_basic": "b"}.get(name, "c")
+        locale = name if provider == "c" else None
+        yield dict(
+            oid=oid, collname=name, collnamespace=NAMESPACE, collowner=OWNER_OID, collprovider=provider,
+            collisdeterministic=True, collencoding=builtins.UTF8 if provider == "b" else -1, collcollate=locale,
+            collctype=locale, colllocale="C" if provider == "b" else None,
+        )  # fmt: skip
+
+
+@rows_of("pg_language")
+def _languages(_: SystemContext) -> Iterator[Row]:
+    for name, oid in builtins.LANGUAGES.items():
+        yield dict(oid=oid, lanname=name, lanowner=OWNER_OID, lanpltrusted=name == "sql")
+
+
+@rows_of("pg_tablespace")
+def _tablespaces(_: SystemContext) -> Iterator[Row]:
+    for name, oid in builtins.TABLESPACES.items():
+        yield dict(oid=oid, spcname=name, spcowner=OWNER_OID)

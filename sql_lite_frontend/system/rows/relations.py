@@ -1,0 +1,204 @@
+"""The tables of pg_catalog that describe relations, their columns and their constraints."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from argosy.sql.base.arrays import Array, vector
+from argosy.sql.base.postgres.types import TYPES_BY_OID
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.planner.stored.defaults import default_sequence
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION
+from argosy.sql.system.builtins import BTREE_OID, HEAP_OID, operator_class
+from argosy.sql.system.context import SystemContext
+from argosy.sql.system.objects import NAMESPACES, OWNER_OID, CatalogObjects, Constraint, Relation, identity_code
+from argosy.sql.system.printing.definitions import used_columns
+from argosy.sql.system.rows.registry import Row, rows_of
+from argosy.sql.system.types import OIDS
+
+PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE = (
+    system_relations()[PG_CATALOG, f"pg_{each}"].oid
+    for each in ("class", "constraint", "attrdef", "namespace", "rewrite")
+)
+ACTION_CODES = {"no action": "a", "restrict": "r", "cascade": "c", "set null": "n", "set default": "d"}
+DESCENDING = 3  # the indoption of DESC, which includes NULLS FIRST
+PUBLIC_COMMENT = "standard public schema"
+
+
+def node_tree(kind: str, oid: int) -> str:
+    """Return a value of pg_node_tree. It is only a handle, which pg_get_expr turns into text if a client asks."""
+    return f"{{{kind} {oid}}}"
+
+
+def sequence_type(sequence: Relation) -> int:
+    """Return the OID of a sequence's data type."""
+    return OIDS[{"SMALLINT": "int2", "INTEGER": "int4", "INT4": "int4"}.get(sequence.source.declared, "int8")]
+
+
+def constraint_columns(constraint: Constraint) -> tuple[int, ...]:
+    """Return the numbers of a constraint's columns."""
+    return used_columns(constraint.table, constraint.source.text) if constraint.kind == "c" else constraint.columns
+
+
+@rows_of("pg_namespace")
+def _namespaces(_: SystemContext) -> Iterator[Row]:
+    for name, oid in NAMESPACES.items():
+        yield dict(oid=oid, nspname=name, nspowner=OWNER_OID)
+
+
+@rows_of("pg_class")
+def _classes(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.relations.values():
+        yield dict(
+            oid=each.oid, relname=each.name, relnamespace=NAMESPACES[each.schema], relowner=OWNER_OID,
+            relam={"r": HEAP_OID, "i": BTREE_OID}.get(each.kind, 0), relfilenode=each.oid * (each.kind != "v"),
+            reltuples=-1.0, relhasindex=bool(each.indexes), relpersistence="p", relkind=each.kind,
+            relnatts=len(each.attributes), relchecks=sum(constraint.kind == "c" for constraint in each.constraints),
+            relhasrules=each.kind == "v", relhastriggers=each.has_triggers, relispopulated=True,
+            relreplident="d" if each.kind == "r" and each.source else "n",
+        )  # fmt: skip
+
+
+@rows_of("pg_attribute")
+def _attributes(context: SystemContext) -> Iterator[Row]:
+    with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
+    for relation in context.objects.relations.values():
+        is_table = relation.kind == "r"
+        for number, column, type_oid, modifier in relation.attributes:
+            kind = TYPES_BY_OID[type_oid]
+            yield dict(
+                attrelid=relation.oid, attname=column.name, atttypid=type_oid, attlen=kind.length, attnum=number,
+                attcacheoff=-1, atttypmod=modifier, attndims=int(kind.element is not None), attbyval=kind.by_value,
+                attalign=kind.alignment, attstorage=kind.storage, attnotnull=column.not_null and relation.kind != "i",
+                atthasdef=(relation, number) in with_default, attidentity=identity_code(column) if is_table else "",
+                attgenerated="s" if column.generated and is_table else "", attislocal=True, attcollation=kind.collation,
+            )  # fmt: skip
+
+
+@rows_of("pg_attrdef")
+def _defaults(context: SystemContext) -> Iterator[Row]:
+    for oid, (table, attribute) in context.objects.defaults.items():
+        yield dict(oid=oid, adrelid=table.oid, adnum=attribute.number, adbin=node_tree("DEFAULT", oid))
+
+
+@rows_of("pg_index")
+def _indexes(context: SystemContext) -> Iterator[Row]:
+    for table in context.objects.tables:
+        for each in table.indexes:
+            index = each.source
+            types = [attribute.type_oid for attribute in each.attributes[: len(index.columns)]]
+            numbers = [
+                position + 1 if position < FIRST_EXPRESSION else 0 for position in index.columns + index.included
+            ]
+            yield dict(
+                indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
+                indisunique=index.unique, indisprimary=index.is_primary, indimmediate=True, indisready=True,
+                indisvalid=not index.building, indislive=True, indkey=vector(numbers),
+                indcollation=vector([TYPES_BY_OID[oid].collation for oid in types]),
+                indclass=vector([operator_class(oid) for oid in types]),
+                indoption=vector([DESCENDING * (offset in index.descending) for offset in range(len(types))]),
+                indexprs=node_tree("KEYS", each.oid) if index.expressions else None,
+                indpred=node_tree("PREDICATE", each.oid) if index.predicate else None,
+            )  # fmt: skip
+
+
+@rows_of("pg_constraint")
+def _constraints(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.constraints.values():
+        source, columns = each.source, constraint_columns(each)
+        row: dict[str, Any] = dict(
+            oid=each.oid, conname=each.name, connamespace=NAMESPACES[PUBLIC], contype=each.kind,
+            convalidated=each.kind in "pu" or source.validated, conrelid=each.table.oid,
+            conindid=each.index.oid if each.index else 0, confupdtype=" ", confdeltype=" ", confmatchtype=" ",
+            conislocal=True, connoinherit=each.kind != "c", conkey=Array(columns) if columns else None,
+            conbin=node_tree("CHECK", each.oid) if each.kind == "c" else None,
+        )  # fmt: skip
+        if each.kind == "f":
+            row.update(
+                condeferrable=source.deferrable, condeferred=source.initially_deferred,
+                confrelid=each.parent.oid if each.parent else 0, confkey=Array(each.parent_columns),
+                confupdtype=ACTION_CODES[source.on_update], confdeltype=ACTION_CODES[source.on_delete],
+                confmatchtype="f" if source.match_full else "s",
+            )  # fmt: skip
+        yield row
+
+
+@rows_of("pg_sequence")
+def _sequences(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.sequences:
+        source = each.source
+        yield dict(
+            seqrelid=each.oid, seqtypid=sequence_type(each), seqstart=source.start, seqincrement=source.increment,
+            seqmax=source.maximum, seqmin=source.minimum, seqcache=source.cache, seqcycle=source.cycle,
+        )  # fmt: skip
+
+
+@rows_of("pg_rewrite")
+def _rules(context: SystemContext) -> Iterator[Row]:
+    for oid, view in context.objects.rules.items():
+        yield dict(
+            oid=oid, rulename="_RETURN", ev_class=view.oid, ev_type="1", ev_enabled="O", is_instead=True, ev_qual="<>",
+            ev_action=node_tree("QUERY", view.oid),
+        )  # fmt: skip
+
+
+@rows_of("pg_description")
+def _descriptions(context: SystemContext) -> Iterator[Row]:
+    yield dict(objoid=NAMESPACES[PUBLIC], classoid=PG_NAMESPACE, description=PUBLIC_COMMENT)
+    for each in context.objects.relations.values():
+        columns = () if each.kind == "i" else each.attributes
+        for number, comment in ((0, each.comment), *((column.number, column.column.comment) for column in columns)):
+            if comment:
+                yield dict(objoid=each.oid, classoid=PG_CLASS, objsubid=number, description=comment)
+    for constraint in context.objects.constraints.values():
+        if constraint.comment:
+            yield dict(objoid=constraint.oid, classoid=PG_CONSTRAINT, description=constraint.comment)
+
+
+@rows_of("pg_depend")
+def _dependencies(context: SystemContext) -> Iterator[Row]:
+    names = ("classid", "objid", "refclassid", "refobjid", "refobjsubid", "deptype")
+    for each in (*_relation_dependencies(context.objects), *_member_dependencies(context.objects)):
+        yield dict(zip(names, each, strict=True))
+
+
+def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
+    for each in (*objects.tables, *objects.views, *objects.sequences):
+        yield PG_CLASS, each.oid, PG_NAMESPACE, NAMESPACES[PUBLIC], 0, "n"
+        if each.owner is not None:
+            table, attribute = each.owner
+            yield (
+                PG_CLASS,
+                each.oid,
+                PG_CLASS,
+                table.oid,
+                attribute.number,
+                "i" if identity_code(attribute.column) else "a",
+            )
+        for index in each.indexes:
+            if not (index.source.is_primary or index.source.constraint):
+                positions = (*index.source.columns, *index.source.included, *index.source.inputs)
+                for number in dict.fromkeys(
+                    position + 1 if position < FIRST_EXPRESSION else 0 for position in positions
+                ):
+                    yield PG_CLASS, index.oid, PG_CLASS, each.oid, number, "a"
+    for oid, view in objects.rules.items():
+        yield PG_REWRITE, oid, PG_CLASS, view.oid, 0, "i"
+        for source in filter(None, (objects.find(PUBLIC, name) for name in view.source.dependencies)):
+            yield PG_REWRITE, oid, PG_CLASS, source.oid, 0, "n"
+
+
+def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
+    for oid, (table, attribute) in objects.defaults.items():
+        yield PG_ATTRDEF, oid, PG_CLASS, table.oid, attribute.number, "a"
+        if sequence := objects.find(PUBLIC, default_sequence(attribute.column)):
+            yield PG_ATTRDEF, oid, PG_CLASS, sequence.oid, 0, "n"
+    for oid, each in objects.constraints.items():
+        for number in constraint_columns(each):
+            yield PG_CONSTRAINT, oid, PG_CLASS, each.table.oid, number, "a"
+        if each.parent is not None:
+            for number in each.parent_columns:
+                yield PG_CONSTRAINT, oid, PG_CLASS, each.parent.oid, number, "n"
+        if each.index is not None and each.kind == "f":
+            yield PG_CONSTRAINT, oid, PG_CLASS, each.index.oid, 0, "n"
+        elif each.index is not None:
+            yield PG_CLASS, each.index.oid, PG_CONSTRAINT, oid, 0, "i"

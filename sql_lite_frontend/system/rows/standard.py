@@ -1,0 +1,289 @@
+"""The views of information_schema."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from argosy.sql.base.postgres.types import TYPES_BY_OID
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
+from argosy.sql.system import builtins, types
+from argosy.sql.system.context import SystemContext
+from argosy.sql.system.objects import NAMESPACES, Attribute, Constraint, Relation, identity_code
+from argosy.sql.system.printing.definitions import check_text, default_text, view_definition
+from argosy.sql.system.rows.registry import Lifetime, Row, rows_of
+from argosy.sql.system.rows.relations import constraint_columns, sequence_type
+
+CONSTRAINT_TYPES = {"p": "PRIMARY KEY", "u": "UNIQUE", "f": "FOREIGN KEY", "c": "CHECK"}
+COLUMN_PRIVILEGES = ("SELECT", "INSERT", "UPDATE", "REFERENCES")
+TABLE_PRIVILEGES = (*COLUMN_PRIVILEGES, "DELETE", "TRUNCATE", "TRIGGER")
+
+
+def _yes(value: bool) -> str:
+    return "YES" if value else "NO"
+
+
+def _named(context: SystemContext, prefix: str, name: str, schema: str = PUBLIC) -> dict[str, Any]:
+    """Return the three columns that name an object, such as table_catalog, table_schema and table_name."""
+    return {f"{prefix}_catalog": context.backend.database, f"{prefix}_schema": schema, f"{prefix}_name": name}
+
+
+def _table(context: SystemContext, relation: Relation) -> dict[str, Any]:
+    return _named(context, "table", relation.name, relation.schema)
+
+
+def _tables_and_views(context: SystemContext) -> list[Relation]:
+    return [each for each in context.objects.relations.values() if each.kind in "rv"]
+
+
+def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[str, Any]:
+    kind = TYPES_BY_OID[oid]
+    return dict(
+        _named(context, "udt", kind.name, PG_CATALOG), data_type="ARRAY" if kind.element else kind.sql_name,
+        character_maximum_length=types.character_length(oid, modifier),
+        character_octet_length=types.octet_length(oid, modifier),
+        numeric_precision=types.numeric_precision(oid, modifier), numeric_scale=types.numeric_scale(oid, modifier),
+        numeric_precision_radix=types.numeric_radix(oid, modifier), interval_type=types.interval_type(oid, modifier),
+        datetime_precision=types.datetime_precision(oid, modifier),
+    )  # fmt: skip
+
+
+@rows_of("schemata", Lifetime.USER)
+def _schemata(context: SystemContext) -> Iterator[Row]:
+    for name in NAMESPACES:
+        yield dict(catalog_name=context.backend.database, schema_name=name, schema_owner=context.backend.user)
+
+
+@rows_of("information_schema_catalog_name enabled_roles", Lifetime.USER)
+def _session(context: SystemContext) -> Iterator[Row]:
+    yield dict(catalog_name=context.backend.database, role_name=context.backend.user)
+
+
+@rows_of("character_sets", Lifetime.USER)
+def _character_sets(context: SystemContext) -> Iterator[Row]:
+    collation = _named(context, "default_collate", "C", PG_CATALOG)
+    yield dict(collation, character_set_name="UTF8", character_repertoire="UCS", form_of_use="UTF8")
+
+
+@rows_of("collations", Lifetime.USER)
+def _collations(context: SystemContext) -> Iterator[Row]:
+    return (
+        dict(_named(context, "collation", each, PG_CATALOG), pad_attribute="NO PAD") for each in builtins.COLLATIONS
+    )
+
+
+# -- Relations -------------------------------------------------------------------------------------------------------
+
+
+@rows_of("tables", Lifetime.USER)
+def _tables(context: SystemContext) -> Iterator[Row]:
+    for each in _tables_and_views(context):
+        kind = "BASE TABLE" if each.kind == "r" else "VIEW"
+        yield dict(_table(context, each), table_type=kind, is_insertable_into=_yes(each.is_writable), is_typed="NO")
+
+
+@rows_of("columns column_udt_usage", Lifetime.USER)
+def _columns(context: SystemContext) -> Iterator[Row]:
+    with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
+    by_type: dict[tuple[int, int], dict[str, Any]] = {}
+    for relation in _tables_and_views(context):
+        for attribute in relation.attributes:
+            number, column, key = attribute.number, attribute.column, (attribute.type_oid, attribute.modifier)
+            if key not in by_type:
+                by_type[key] = _type_columns(context, *key)
+            text = default_text(relation, attribute) if (relation, number) in with_default else None
+            yield dict(
+                _table(context, relation) | by_type[key] | _identity(context, attribute), column_name=column.name,
+                ordinal_position=number, column_default=None if column.generated else text,
+                is_nullable=_yes(not column.not_null), dtd_identifier=str(number), is_self_referencing="NO",
+                is_generated="ALWAYS" if column.generated else "NEVER",
+                generation_expression=text if column.generated else None, is_updatable=_yes(relation.is_writable),
+            )  # fmt: skip
+
+
+def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Any]:
+    code = identity_code(attribute.column)
+    sequence = context.objects.find(PUBLIC, attribute.column.sequence) if code else None
+    if sequence is None:
+        return dict(is_identity="NO", identity_cycle="NO")
+    source = sequence.source
+    return dict(
+        is_identity="YES", identity_generation="ALWAYS" if code == "a" else "BY DEFAULT",
+        identity_start=str(source.start), identity_increment=str(source.increment), identity_cycle=_yes(source.cycle),
+        identity_maximum=str(source.maximum), identity_minimum=str(source.minimum),
+    )  # fmt: skip
+
+
+@rows_of("element_types", Lifetime.USER)
+def _element_types(context: SystemContext) -> Iterator[Row]:
+    for relation in _tables_and_views(context):
+        for each in relation.attributes:
+            if element := TYPES_BY_OID[each.type_oid].element:
+                yield dict(
+                    _named(context, "object", relation.name, relation.schema)
+                    | _named(context, "udt", element.name, PG_CATALOG),
+                    object_type="TABLE", collection_type_identifier=str(each.number), data_type=element.sql_name,
+                    dtd_identifier=f"a{each.number}",
+                )  # fmt: skip
+
+
+@rows_of("views", Lifetime.USER)
+def _views(context: SystemContext) -> Iterator[Row]:
+    flags = ("updatable", "insertable_into", "trigger_updatable", "trigger_deletable", "trigger_insertable_into")
+    for each in _tables_and_views(context):
+        if each.kind == "v":
+            row = _table(context, each) | {f"is_{flag}": "NO" for flag in flags}
+            yield dict(row, view_definition=view_definition(each), check_option="NONE")
+
+
+@rows_of("view_table_usage", Lifetime.USER)
+def _view_tables(context: SystemContext) -> Iterator[Row]:
+    for view in context.objects.views:
+        for name in view.source.dependencies:
+            yield _named(context, "view", view.name) | _named(context, "table", name)
+
+
+@rows_of("sequences", Lifetime.USER)
+def _sequences(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.sequences:
+        if each.owner is None or not identity_code(each.owner[1].column):
+            source = each.source
+            yield dict(
+                _named(context, "sequence", each.name) | _type_columns(context, sequence_type(each)),
+                start_value=str(source.start), minimum_value=str(source.minimum), maximum_value=str(source.maximum),
+                increment=str(source.increment), cycle_option=_yes(source.cycle),
+            )  # fmt: skip
+
+
+@rows_of("routines", Lifetime.USER)
+def _routines(context: SystemContext) -> Iterator[Row]:
+    for oid, each in builtins.functions().items():
+        result = TYPES_BY_OID[each.result]
+        yield dict(
+            _named(context, "specific", f"{each.name}_{oid}", PG_CATALOG)
+            | _named(context, "routine", each.name, PG_CATALOG) | _named(context, "type_udt", result.name, PG_CATALOG),
+            routine_type="FUNCTION", routine_body="EXTERNAL", external_language="INTERNAL",
+            data_type="ARRAY" if result.element else result.sql_name, is_deterministic=_yes(each.volatility == "i"),
+            parameter_style="GENERAL", is_null_call=_yes(each.strict), security_type="INVOKER",
+        )  # fmt: skip
+
+
+@rows_of("parameters", Lifetime.USER)
+def _parameters(context: SystemContext) -> Iterator[Row]:
+    for oid, each in builtins.functions().items():
+        for number, type_oid in enumerate(each.arguments, 1):
+            yield dict(
+                _named(context, "specific", f"{each.name}_{oid}", PG_CATALOG) | _type_columns(context, type_oid),
+                ordinal_position=number, parameter_mode="IN", is_result="NO", as_locator="NO",
+                dtd_identifier=str(number),
+            )  # fmt: skip
+
+
+# -- Constraints -----------------------------------------------------------------------------------------------------
+
+
+def _not_null_constraints(context: SystemContext) -> Iterator[dict[str, Any]]:
+    """Yield a CHECK for each NOT NULL column, as the standard has it."""
+    for table in context.objects.tables:
+        for number, column, _, _ in table.attributes:
+            if column.not_null:
+                name = f"{NAMESPACES[PUBLIC]}_{table.oid}_{number}_not_null"
+                yield dict(
+                    _named(context, "constraint", name) | _table(context, table), constraint_type="CHECK",
+                    check_clause=f"{column.name} IS NOT NULL", is_deferrable="NO", initially_deferred="NO",
+                    enforced="YES",
+                )  # fmt: skip
+
+
+def _constraint(context: SystemContext, constraint: Constraint, table: Relation | None = None) -> dict[str, Any]:
+    return _named(context, "constraint", constraint.name) | _table(context, table or constraint.table)
+
+
+@rows_of("table_constraints", Lifetime.USER)
+def _constraints(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.constraints.values():
+        yield dict(
+            _constraint(context, each), constraint_type=CONSTRAINT_TYPES[each.kind], enforced="YES",
+            is_deferrable=_yes(each.kind == "f" and each.source.deferrable),
+            initially_deferred=_yes(each.kind == "f" and each.source.initially_deferred),
+            nulls_distinct="YES" if each.kind == "u" else None,
+        )  # fmt: skip
+    yield from _not_null_constraints(context)
+
+
+@rows_of("check_constraints", Lifetime.USER)
+def _checks(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.constraints.values():
+        if each.kind == "c":
+            yield dict(_constraint(context, each), check_clause=check_text(each))
+    yield from _not_null_constraints(context)
+
+
+@rows_of("key_column_usage", Lifetime.USER)
+def _key_columns(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.constraints.values():
+        parent_key = each.index.source.columns if each.kind == "f" and each.index else None
+        for offset, number in enumerate(each.columns):
+            yield dict(
+                _constraint(context, each), column_name=each.table.attributes[number - 1].column.name,
+                ordinal_position=offset + 1,
+                position_in_unique_constraint=parent_key and parent_key.index(each.parent_columns[offset] - 1) + 1,
+            )  # fmt: skip
+
+
+@rows_of("constraint_column_usage", Lifetime.USER)
+def _constraint_columns(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.constraints.values():
+        table = each.parent or each.table
+        for number in each.parent_columns if each.kind == "f" else constraint_columns(each):
+            yield dict(_constraint(context, each, table), column_name=table.attributes[number - 1].column.name)
+
+
+@rows_of("constraint_table_usage", Lifetime.USER)
+def _constraint_tables(context: SystemContext) -> Iterator[Row]:
+    constraints = context.objects.constraints.values()
+    return (_constraint(context, each, each.parent) for each in constraints if each.parent or each.kind in "pu")
+
+
+@rows_of("referential_constraints", Lifetime.USER)
+def _foreign_keys(context: SystemContext) -> Iterator[Row]:
+    for each in context.objects.constraints.values():
+        if each.kind == "f":
+            key, index = each.source, each.index
+            is_constraint = index is not None and (index.source.is_primary or index.source.constraint)
+            unique = _named(context, "unique_constraint", index.name) if index and is_constraint else {}
+            yield dict(
+                _constraint(context, each) | unique, match_option="FULL" if key.match_full else "NONE",
+                update_rule=key.on_update.upper(), delete_rule=key.on_delete.upper(),
+            )  # fmt: skip
+
+
+# -- Privileges ------------------------------------------------------------------------------------------------------
+
+
+def _grants(context: SystemContext, privileges: tuple[str, ...]) -> Iterator[dict[str, Any]]:
+    """Yield the user's own privileges. Those of all users would multiply the rows by their number."""
+    user = context.backend.user
+    for each in privileges:
+        if context.backend.can_write or each == "SELECT":
+            yield dict(grantor=user, grantee=user, privilege_type=each, is_grantable="NO")
+
+
+@rows_of("table_privileges role_table_grants", Lifetime.STATEMENT)
+def _table_privileges(context: SystemContext) -> Iterator[Row]:
+    for relation in (*context.objects.tables, *context.objects.views):
+        for each in _grants(context, TABLE_PRIVILEGES):
+            yield dict(each | _table(context, relation), with_hierarchy=_yes(each["privilege_type"] == "SELECT"))
+
+
+@rows_of("column_privileges role_column_grants", Lifetime.STATEMENT)
+def _column_privileges(context: SystemContext) -> Iterator[Row]:
+    for relation in (*context.objects.tables, *context.objects.views):
+        for each in _grants(context, COLUMN_PRIVILEGES):
+            for attribute in relation.attributes:
+                yield dict(each | _table(context, relation), column_name=attribute.column.name)
+
+
+@rows_of("usage_privileges role_usage_grants", Lifetime.STATEMENT)
+def _usage_privileges(context: SystemContext) -> Iterator[Row]:
+    for sequence in context.objects.sequences:
+        for each in _grants(context, ("USAGE",)):
+            yield dict(each | _named(context, "object", sequence.name), object_type="SEQUENCE")

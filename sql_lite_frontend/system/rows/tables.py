@@ -1,0 +1,56 @@
+"""The rows of system tables as tuples. Each table is computed when a statement first reads it."""
+
+from functools import cache
+from typing import Any
+
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.system.named_oid import named_oid
+from argosy.sql.base.system.relations import SystemColumn, SystemRelation
+from argosy.sql.base.types import Type
+from argosy.sql.planner.system.tables import system_type
+from argosy.sql.system.context import SystemContext, TableRows
+from argosy.sql.system.rows import builtin, relations, standard, views
+from argosy.sql.system.rows.registry import ROW_SOURCES, Compute, Lifetime
+
+__all__ = ["builtin", "relations", "standard", "table_rows", "views"]  # Importing these registers their row sources.
+
+_BLANKS = {Type.BOOLEAN: False, Type.INTEGER: 0, Type.REAL: 0.0, Type.TEXT: "", Type.BLOB: b""}
+
+
+def table_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
+    """Return the rows of a system table as a statement sees them."""
+    found = context.statement_tables.get(relation.oid)
+    if found is None:
+        found = context.statement_tables[relation.oid] = _cached_rows(relation, context)
+    return found
+
+
+def _cached_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
+    if relation.name not in ROW_SOURCES:
+        return TableRows([])
+    compute, lifetime = ROW_SOURCES[relation.name]
+    if lifetime is Lifetime.STATEMENT:
+        return _compute(relation, compute, context)
+    tables, backend = context.cache().tables, context.backend
+    key = (backend.user, backend.database) if lifetime is Lifetime.USER else None
+    cached = tables.get(relation.oid)
+    if cached is None or cached[0] != key:
+        cached = tables[relation.oid] = key, _compute(relation, compute, context)
+    return cached[1]
+
+
+def _compute(relation: SystemRelation, compute: Compute, context: SystemContext) -> TableRows:
+    blank = {each.name: _blank(each) for each in relation.columns}
+    # A merged dictionary keeps the order of the first, and has the names that the table lacks at its end.
+    return TableRows([tuple({**blank, **row}.values())[: len(blank)] for row in compute(context)])
+
+
+@cache
+def _blank(column: SystemColumn) -> Any:
+    if not column.not_null:
+        return None
+    return (
+        named_oid(0, None)
+        if column.type_name == "regproc"
+        else _BLANKS.get(system_type(column.type_name).type, Array())
+    )

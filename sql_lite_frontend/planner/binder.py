@@ -8,7 +8,7 @@ from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field
+from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.calls import SPECIAL_FORMS, bind_call
@@ -98,6 +98,8 @@ class Scope:
             for each in self.fields
             if key(each.name) == name and (key(each.table) == table if table else each not in self.hidden)
         ]
+        if not matches and not table:
+            matches = [each for each in self.fields if type(each) is FunctionValue and each.table == name]
         if len(matches) == 1:
             return matches[0]
         if matches:

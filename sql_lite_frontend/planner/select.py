@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from argosy.sql.base.dialect import Dialect
@@ -21,6 +22,7 @@ from argosy.sql.planner.query.grouping_sets import GroupingSets, with_nullable_k
 from argosy.sql.planner.query.outputs import expand_stars, finish_query, output_field, output_names, resolve_ordinal
 from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
 from argosy.sql.planner.query.windows import WindowPlanner
+from argosy.sql.planner.sets.select_list import SetPlanner
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
 
 
@@ -46,14 +48,22 @@ class SelectPlanner:
         self._scope = QueryScope(outer_scope)
         if select.dialect is Dialect.ARGOSY:  # In PostgreSQL's dialect, every output has an alias.
             self._scope.output_aliases = {each.alias for each in select.outputs}
-        self._row_binder = ClauseBinder(context, self._scope)
+        self._set_calls = SetPlanner()
+        self._row_binder: ClauseBinder = ClauseBinder(
+            context, self._scope, lambda node: self._set_calls.bind(node, self._row_binder)
+        )
         aggregate_binder = AggregateBinder(self._row_binder, outer_scope)
         self._group_keys: dict[Expression, Field] = {}
         self._sets = GroupingSets(self._group_keys, self._row_binder.bind)
-        self._group_binder = ClauseBinder(
+        self._group_binder: ClauseBinder = ClauseBinder(
             context,
             self._scope,
-            lambda node: self._windows.bind(node) or aggregate_binder.bind(node) or self._sets.bind(node),
+            lambda node: (
+                self._windows.bind(node)
+                or aggregate_binder.bind(node)
+                or self._sets.bind(node)
+                or (self._set_calls.bind(node, self._group_binder) if self._windows.allowed else None)
+            ),
         )
         self._windows: WindowPlanner = WindowPlanner(context, select.windows, self._group_binder.bind)
         self._aggregates = aggregate_binder.aggregates
@@ -68,7 +78,10 @@ class SelectPlanner:
             condition = self._row_binder.bind_condition(select.where)
             source = plan.Filter(self._row_binder.attach_applies(source), condition)
         outputs = expand_stars(select.outputs, self._scope)
+        self._set_calls.clause = self._row_binder
         keys = [self._add_group_key(each, outputs) for each in select.group_by]
+        source = self._set_calls.attach(self._row_binder.attach_applies(source))
+        self._set_calls.clause = self._group_binder
         self._group_binder.bound_subqueries |= self._row_binder.bound_subqueries
         expressions = [self._group_binder.bind(each.expression) for each in outputs]
         select, order, distinct_keys = self._bind_order(outputs)
@@ -76,9 +89,10 @@ class SelectPlanner:
         having = None if select.having is None else self._group_binder.bind_condition(select.having)
         if not (keys or select.grouping_sets or self._aggregates or having is not None):
             source = self._windows.attach(self._group_binder.attach_applies(source), lambda each: each)
+            source = self._set_calls.attach(source)
         else:
             if not select.grouping_sets:
-                self._add_dependent_keys(*expressions, *order, having, *self._windows.inputs)
+                self._add_dependent_keys(*expressions, *order, having, *self._windows.inputs, *self._set_calls.inputs)
             source = self._group_by(self._row_binder.attach_applies(source))
             if select.grouping_sets or self._sets.calls:
                 source = self._sets.expand(
@@ -89,7 +103,8 @@ class SelectPlanner:
             order = self._rebind_items(order, select.order_by)
             if having is not None and select.having is not None:
                 source = plan.Filter(source, self._rebind_to_groups(having, select.having.location))
-            source = self._windows.attach(source, lambda each: self._rebind_to_groups(each, -1))
+            rebind = partial(self._rebind_to_groups, location=-1)
+            source = self._set_calls.attach(self._windows.attach(source, rebind), rebind)
         return finish_query(source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys)
 
     def _bind_order(self, outputs: list[ast.SelectItem]) -> tuple[ast.Select, list[Expression], int]:
@@ -188,6 +203,7 @@ class SelectPlanner:
             *self._aggregates.values(),
             *self._subquery_fields,
             *self._windows.results,
+            *self._set_calls.results,
             *self._sets.calls.values(),
         }
         for each in nodes.referenced_fields(rebound):

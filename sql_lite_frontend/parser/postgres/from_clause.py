@@ -50,13 +50,17 @@ def _subquery(translator: "Translator", fields: Node) -> ast.DerivedTable:
 
 def _function(translator: "Translator", fields: Node) -> ast.TableFunction:
     """Translate a function in FROM. It sees the items before it, with or without LATERAL."""
-    node, definitions = fields["functions"][0]["List"]["items"]
-    call, (alias, columns) = translator.expression(node), _alias(fields)
-    if len(fields["functions"]) > 1 or definitions:
-        raise unsupported("ROWS FROM with several functions or with column definitions", call.location)
-    if not isinstance(call, ast.Call):
-        raise unsupported("this kind of expression in FROM", call.location)
-    return ast.TableFunction(call, alias or output_name({"val": node}), columns, call.location, "ordinality" in fields)
+    (alias, columns), calls = _alias(fields), []
+    for each in fields["functions"]:
+        node, definitions = each["List"]["items"]
+        calls.append(translator.expression(node))
+        if definitions:
+            raise unsupported("a column definition list", calls[-1].location)
+        if not isinstance(calls[-1], ast.Call):
+            raise unsupported("this kind of expression in FROM", calls[-1].location)
+        alias = alias or output_name({"val": node})
+    call = calls[0] if len(calls) == 1 else ast.Call("rows from", tuple(calls), calls[0].location, dialect=POSTGRES)
+    return ast.TableFunction(call, alias, columns, call.location, "ordinality" in fields)
 
 
 def _join(translator: "Translator", fields: Node) -> ast.JoinedTable:

@@ -132,8 +132,9 @@ def _add_to_scope(scope: Scope, relation: Relation) -> None:
 
 def _aliased(root: Any, columns: Sequence[Field], names: Sequence[str], item: Any, nullable: bool) -> Relation:
     """Return `columns` of `root` as a table with the alias and the column aliases of `item`."""
+    kind = type(columns[0]) if isinstance(item, ast.TableFunction) else Field
     fields = tuple(
-        Field(name, each.type, nullable or each.nullable, item.alias, literal=each.literal, declared=each.declared)
+        kind(name, each.type, nullable or each.nullable, item.alias, literal=each.literal, declared=each.declared)
         for name, each in zip(apply_column_aliases(item.columns, tuple(names), item.location), columns, strict=True)
     )
     return Relation(plan.Project(root, tuple(columns), fields), (item.alias,), fields)

@@ -30,6 +30,11 @@ class SetPlanner:
         """The arguments of the calls that are not in the plan yet."""
         return [each for call in self._pending for each in call.arguments]
 
+    @property
+    def results(self) -> list[Field]:
+        """The fields of those calls."""
+        return [each for call in self._pending for each in call.fields]
+
     def bind(self, node: Any, clause: ClauseBinder) -> Expression | None:
         """Register a set-returning call and return its value. Returns None for any other node."""
         if clause is not self.clause or type(node) is not ast.Call or node.dialect is not Dialect.POSTGRES:

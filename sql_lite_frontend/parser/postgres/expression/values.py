@@ -85,7 +85,7 @@ def _array(translator: "Translator", fields: Node) -> ast.Call:
 
 
 def _indirection(translator: "Translator", fields: Node) -> Any:
-    """Translate `a[i]`, `a[i:j]`, and the `(t).column` and `(t).*` of a table."""
+    """Translate `a[i]`, `a[i:j]`, `(record).name`, and the `(t).column` and `(t).*` of a table."""
     steps, inner = fields["indirection"], fields["arg"].get("ColumnRef")
     if (
         "A_Indices" not in steps[0]
@@ -97,18 +97,22 @@ def _indirection(translator: "Translator", fields: Node) -> Any:
         steps = steps[1:]
     else:
         value = translator.expression(fields["arg"])
+    if steps and "String" in steps[0]:
+        value = call("field of", (value, ast.Constant(steps[0]["String"]["sval"], Type.TEXT)), value.location)
+        steps = steps[1:]
     if any("A_Indices" not in each for each in steps):
-        raise unsupported("selecting a field of a composite value", value.location)
+        raise unsupported("this selection of fields from a composite value", value.location)
     indices = [each["A_Indices"] for each in steps]
     if not indices:
         return value
     if not any(each.get("is_slice") for each in indices):
         return call("subscript", (value, *translator.expressions(each["uidx"] for each in indices)), value.location)
-    if len(indices) > 1:
-        raise unsupported("a slice of several dimensions", value.location)
-    omitted = ast.Constant(True, Type.BOOLEAN, value.location)
-    low, high = (translator.optional(indices[0].get(each)) or omitted for each in ("lidx", "uidx"))
-    return call("slice", (value, low, high), value.location)
+    omitted, one = ast.Constant(True, Type.BOOLEAN), ast.Constant(1, Type.INTEGER, declared="INT4")
+    limits = []
+    for each in indices:  # Beside a slice, a plain subscript `n` means `1:n`.
+        low = translator.optional(each.get("lidx")) or (omitted if each.get("is_slice") else one)
+        limits += low, translator.optional(each.get("uidx")) or omitted
+    return call("slice", (value, *limits), value.location)
 
 
 def _default(translator: "Translator", fields: Node) -> None:

@@ -39,6 +39,7 @@ from argosy.sql.planner.dml import DmlPlanner
 from argosy.sql.planner.query.outputs import with_client_types
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.subquery import PlanContext, QueryPlan, Tables
+from argosy.sql.planner.with_writes import HIDDEN_WRITE, WRITE, plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.txn.client.transaction import KvTransaction
 
@@ -134,6 +135,8 @@ def prepare(
 
 
 def _plan_statement(statement: Any, context: PlanContext) -> QueryPlan:
+    if isinstance(statement, ast.WithWrites):
+        return plan_with_writes(statement, context, _plan_statement)
     if isinstance(statement, ast.Query):
         return with_client_types(plan_query(context, statement, None))
     return DmlPlanner(context).build(statement)
@@ -149,7 +152,11 @@ def _uninstrumented(_: Any, factory: OperatorFactory) -> OperatorFactory:
 def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
     """Compile a plan. `instrument` can wrap the operator factory of each node."""
     init_plans = tuple(
-        CompiledInitPlan(each.kind, each.position, build_operator(each.query, instrument))
+        CompiledInitPlan(
+            each.kind, each.position, build_operator(each.query.source, instrument), WriteExecutor(each.query)
+        )
+        if each.kind in (WRITE, HIDDEN_WRITE)
+        else CompiledInitPlan(each.kind, each.position, build_operator(each.query, instrument))
         for each in prepared.init_plans
     )
     root = prepared.root

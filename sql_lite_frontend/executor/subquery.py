@@ -24,11 +24,15 @@ CorrelationKey = tuple[Any, ...]
 
 @dataclass(frozen=True, slots=True)
 class CompiledInitPlan:
-    """An uncorrelated subquery that runs before its statement. Its result becomes the parameter at `position`."""
+    """An uncorrelated subquery that runs before its statement. Its result becomes the parameter at `position`.
+
+    For a write inside WITH, `writer` is the `WriteExecutor` that consumes the rows.
+    """
 
     kind: str
     position: int
     factory: OperatorFactory
+    writer: Any = None
 
 
 def run_init_plans(

@@ -1,7 +1,8 @@
 """The abstract syntax tree: statements and expressions as written, before name resolution.
 
 `location` is a node's offset in the statement text, or -1 if unknown. The statements that control a transaction or a
-session are defined in sql_lite_frontend/parser/utility/session_ast.py.
+session are defined in sql_lite_frontend/parser/utility/session_ast.py, and the expressions that do not refer to a query
+in sql_lite_frontend/parser/query/value_ast.py.
 """
 
 from dataclasses import dataclass
@@ -9,6 +10,15 @@ from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import Type
+from argosy.sql.parser.query.value_ast import Cast as Cast
+from argosy.sql.parser.query.value_ast import Column as Column
+from argosy.sql.parser.query.value_ast import Constant as Constant
+from argosy.sql.parser.query.value_ast import Frame as Frame
+from argosy.sql.parser.query.value_ast import FrameBound as FrameBound
+from argosy.sql.parser.query.value_ast import Parameter as Parameter
+from argosy.sql.parser.query.value_ast import ResolvedColumn as ResolvedColumn
+from argosy.sql.parser.query.value_ast import Star as Star
+from argosy.sql.parser.query.value_ast import WholeRow as WholeRow
 from argosy.sql.parser.utility.session_ast import Pragma as Pragma
 from argosy.sql.parser.utility.session_ast import Release as Release
 from argosy.sql.parser.utility.session_ast import Reset as Reset
@@ -26,63 +36,11 @@ GROUPING = "GROUPING"  # the name of the call for GROUPING(…), which is syntax
 
 
 @dataclass(frozen=True, slots=True)
-class Constant:
-    """A literal value."""
-
-    value: Any
-    type: Type
-    location: int = -1
-    declared: str = ""  # as in sql_lite_frontend/base/declared.py
-
-
-@dataclass(frozen=True, slots=True)
-class Parameter:
-    """A parameter: `?` with its 0-based position, or `:name` with its name."""
-
-    name: int | str
-    location: int = -1
-
-
-@dataclass(frozen=True, slots=True)
 class ParsedStatement:
     """A statement and all parameters in its text, in order, including those that it never evaluates."""
 
     statement: Any
     parameters: tuple[Parameter, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Column:
-    """A column reference: `name` or `table.name`."""
-
-    table: str
-    name: str
-    location: int = -1
-    dialect: Dialect = Dialect.ARGOSY  # PostgreSQL's names match only exactly.
-
-
-@dataclass(frozen=True, slots=True)
-class Star:
-    """A wildcard: `*` or `table.*`."""
-
-    table: str
-    location: int = -1
-
-
-@dataclass(frozen=True, slots=True)
-class WholeRow:
-    """A row where it is converted to JSON: `table.*`, the expressions of ROW, or a name that may be a table's."""
-
-    reference: Star | Column | tuple[Any, ...]
-    location: int = -1
-
-
-@dataclass(frozen=True, slots=True)
-class ResolvedColumn:
-    """A column from the expansion of `*`. It is already resolved, because its name may be ambiguous."""
-
-    field: Any
-    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,20 +60,6 @@ class Call:
 
 
 @dataclass(frozen=True, slots=True)
-class Cast:
-    """`CAST(… AS type)`. `bytea` is true if the type is spelled BYTEA, which decodes text instead of copying it."""
-
-    argument: Any
-    type: Type
-    location: int = -1
-    bytea: bool = False
-    declared: str = ""  # as in sql_lite_frontend/base/declared.py
-    dialect: Dialect = Dialect.ARGOSY
-    digits: int = 0  # those of NUMERIC(digits, scale), in PostgreSQL's dialect
-    scale: int = 0
-
-
-@dataclass(frozen=True, slots=True)
 class Subquery:
     """A subquery in an expression. `kind` is `scalar`, `exists`, `in`, `any` or `array`.
 
@@ -130,27 +74,6 @@ class Subquery:
     operator: str = "="
     column: tuple[int, int] | None = None
     dialect: Dialect = Dialect.ARGOSY
-
-
-@dataclass(frozen=True, slots=True)
-class FrameBound:
-    """A bound of a window frame. `direction` is -1 for PRECEDING, 0 for CURRENT ROW and 1 for FOLLOWING.
-
-    PRECEDING or FOLLOWING without an `offset` is UNBOUNDED.
-    """
-
-    direction: int
-    offset: Any | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Frame:
-    """A window frame. `unit` is `rows`, `range` or `groups`. `exclude` is `current row`, `group`, `ties` or empty."""
-
-    unit: str
-    start: FrameBound
-    end: FrameBound
-    exclude: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -403,6 +326,14 @@ class Delete:
     where: Any | None
     returning: tuple[SelectItem, ...] = ()
     others: Select | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class WithWrites:
+    """A query or a write whose WITH clause has other writes. A `WorkTable` of the same name reads their RETURNING."""
+
+    writes: tuple[tuple[str, Insert | Update | Delete], ...]
+    statement: Query | Insert | Update | Delete
 
 
 # Pairs of a name and a value, which is None for the default. The names are those of the numeric fields of a sequence

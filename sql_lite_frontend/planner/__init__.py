@@ -9,6 +9,7 @@ subquery.py            subqueries in expressions, and the planning context
 postgres/              the type rules of PostgreSQL's dialect
 sets/                  set-returning functions and LATERAL
 dml.py                 INSERT, UPDATE and DELETE
+with_writes.py         those statements inside WITH
 insert_rows.py         the complete rows of an INSERT
 columns.py             the rules for writing to columns
 check_constraints.py   CHECK constraints

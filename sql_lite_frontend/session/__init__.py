@@ -5,6 +5,7 @@ resources.py     the database, clocks and caches that the sessions of an engine 
 sources.py       the system's and the simulator's clock and randomness for SQL functions
 planned.py       queries, INSERT, UPDATE and DELETE, and their cached plans
 literal_insert.py  INSERTs of plain literals, which share one plan
+with_writes.py   statements that write inside WITH
 utility.py       dispatch of the statements without a cached plan
 schema_changes.py  dispatch of schema changes, and CREATE TABLE ... AS
 loading.py       running the statements that write unpublished storage

@@ -100,7 +100,9 @@ def reclaim(engine: EngineResources, progress: ProgressCallback) -> Coro[None]:
 
 def may_create_storage(statement: Any) -> bool:
     """Return whether a statement that writes needs `run_alone` outside BEGIN."""
-    return deletes_all_rows(statement) or not isinstance(statement, ast.Insert | ast.Update | ast.Delete | ast.Explain)
+    return deletes_all_rows(statement) or not isinstance(
+        statement, ast.Insert | ast.Update | ast.Delete | ast.WithWrites | ast.Explain
+    )
 
 
 def prepare_load(name: str, engine: EngineResources, state: TransactionState) -> Coro[bool]:

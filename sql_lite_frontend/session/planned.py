@@ -21,18 +21,20 @@ from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.views import expand_views, load_views
+from argosy.sql.planner.with_writes import HIDDEN_WRITE, WRITE
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
 from argosy.sql.session.loading import respect_fence
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
+from argosy.sql.session.with_writes import WithWritesRun
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_BYTES, VERSION_KEY
 from argosy.sql.storage.unpublished.transaction import as_loading
 
-PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete
+PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
 Plans = list[tuple[Executable, WriteExecutor]]
 
 
@@ -67,6 +69,8 @@ def execute_planned(
             first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
             column_types=compiled.column_types,
         )
+    if type(parsed.statement) is ast.WithWrites:
+        return (yield from _run_with_writes(compiled, params, schema, engine, state))
     if compiled.writer is not None and len(schema.version or b"") > VERSION_BYTES:
         yield from respect_fence(schema, compiled.prepared.root.table.name, engine, state)
     if compiled.writer is not None and (loading := as_loading(transaction)):
@@ -90,7 +94,7 @@ def current_schema(engine: EngineResources, state: TransactionState, prefetch_ke
 
 
 def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionState) -> Coro[bool]:
-    if isinstance(statement, ast.Query) or statement.table.name != ast.SQLITE_SEQUENCE:
+    if isinstance(statement, ast.Query | ast.WithWrites) or statement.table.name != ast.SQLITE_SEQUENCE:
         return False
     return (yield from schema.table(state.transaction, ast.SQLITE_SEQUENCE)) is None
 
@@ -119,6 +123,21 @@ def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, s
         memory.add(batch)
         rows += batch
     return Result(result.columns, first_batch=rows, column_types=result.column_types)
+
+
+def _run_with_writes(
+    compiled: Executable, params: tuple[Any, ...], schema: Schema, engine: EngineResources, state: TransactionState
+) -> Coro[Result]:
+    writes = [each.query for each in compiled.prepared.init_plans if each.kind in (WRITE, HIDDEN_WRITE)]
+    for each in writes if compiled.writer is None else (*writes, compiled.prepared.root):
+        yield from respect_fence(schema, each.table.name, engine, state)
+    if loading := as_loading(state.transaction):
+        yield from loading.checkpoint()
+
+    def run() -> Coro[Result]:
+        return state.atomically(WithWritesRun(compiled, schema, state).run(params))
+
+    return (yield from (SessionCalls(schema, state).run(run) if compiled.prepared.uses_session else run()))
 
 
 def execute_batches(

@@ -8,8 +8,8 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.casts import unqualified
 from argosy.sql.parser.postgres.expression.operators import is_scalar_subquery
 from argosy.sql.parser.postgres.from_clause import from_clause
-from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, rule, unsupported
-from argosy.sql.parser.postgres.queries import QUERY_FIELDS
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, rule, unsupported, unwrap
+from argosy.sql.parser.postgres.queries import QUERY_FIELDS, MainStatement
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.query.lowering import check_collation, subquery_columns
 
@@ -125,6 +125,20 @@ def _write_rule(translate: Callable[[Translator, Node], Any], tag: str, *known: 
 
 def _select(translator: Translator, fields: Node) -> tuple[ast.Query, str]:
     return translator.queries.query(fields), "SELECT"
+
+
+def main_statement(translator: Translator, node: Node) -> tuple[Any, str]:
+    """Translate a statement of `RULES`, and allow writes in its WITH clause."""
+    writes: list[tuple[str, Any]] = []
+
+    def add_write(name: str, write: Node) -> ast.Query:
+        key = f"{name} {len(writes)}"  # A recursive query may have the same name.
+        writes.append((key, translator.apply(RULES, write)[0]))
+        return ast.Select((ast.SelectItem(ast.Star(""), ""),), ast.WorkTable(key, name), dialect=POSTGRES)
+
+    translator.queries.main = MainStatement(unwrap(node)[1], add_write)
+    statement, tag = translator.apply(RULES, node)
+    return ast.WithWrites(tuple(writes), statement) if writes else statement, tag
 
 
 # The statements that have a plan. Each translation returns the statement and its command tag.

@@ -1,9 +1,9 @@
 """The translation of SELECT, VALUES, set operations and WITH."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
@@ -12,7 +12,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.calls import sort_keys, window
 from argosy.sql.parser.postgres.from_clause import from_clause
 from argosy.sql.parser.postgres.grouping import group_by
-from argosy.sql.parser.postgres.nodes import POSTGRES, Node, strings, syntax_name, unsupported, unwrap
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, strings, unsupported
 from argosy.sql.parser.postgres.output_names import output_name
 from argosy.sql.parser.query.budget import QueryBudget
 
@@ -31,12 +31,20 @@ QUERY_FIELDS = (*_SELECT_FIELDS, "valuesLists", "larg", "rarg", "all")
 Trailing = tuple[tuple[ast.OrderByItem, ...], Any | None, Any | None]
 
 
+class MainStatement(NamedTuple):
+    """The statement whose WITH clause may have writes. `add_write` takes one and returns the query for its rows."""
+
+    fields: Node
+    add_write: Callable[[str, Node], ast.Query]
+
+
 class QueryTranslator(QueryBudget):
     """The translator for the queries of one statement."""
 
     def __init__(self, translator: "Translator") -> None:
         super().__init__(translator)
         self._translator = translator
+        self.main: MainStatement | None = None
 
     def query(self, fields: Node) -> ast.Query:
         """Translate the fields of a SelectStmt."""
@@ -78,9 +86,12 @@ class QueryTranslator(QueryBudget):
             if name in names:
                 raise SqlError("42712", f'WITH query name "{name}" specified more than once', location)
             names.add(name)
-            if (kind := unwrap(cte["ctequery"])[0]) != "SelectStmt":
-                raise unsupported(f"{syntax_name(kind)} in WITH", location, "use several statements in a transaction")
-            convert = partial(translator.query, cte["ctequery"])
+            if "SelectStmt" in cte["ctequery"]:
+                convert = partial(translator.query, cte["ctequery"])
+            elif self.main is not None and fields is self.main.fields:
+                convert = partial(self.main.add_write, name, cte["ctequery"])
+            else:
+                raise unsupported("a WITH query that writes anywhere but at the top level of a statement", location)
             self._define_cte(name, strings(cte.get("aliascolnames")), convert, "recursive" in clause, location)
         yield
         self._ctes = outer_ctes

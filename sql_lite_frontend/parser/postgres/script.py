@@ -16,7 +16,6 @@ from argosy.sql.parser.postgres.schema.tables import select_into
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.utility.postgres_ast import Refused
 
-_RULES = dml.RULES | session.RULES
 _SPACE = " \t\r\n\f\v"
 # The words after which the name of a statement continues, as in CREATE OR REPLACE FUNCTION.
 _LEADING_WORDS = frozenset((
@@ -76,8 +75,10 @@ def _statement(translator: Translator, node: Node) -> tuple[Any, str]:
         return select_into(translator, fields)
     if kind in SCHEMA_STATEMENTS:
         return SCHEMA_STATEMENTS[kind](translator, fields)
-    if kind in _RULES:
-        translated: tuple[Any, str] = translator.apply(_RULES, node)
+    if kind in dml.RULES:
+        return dml.main_statement(translator, node)
+    if kind in session.RULES:
+        translated: tuple[Any, str] = translator.apply(session.RULES, node)
         return translated
     if kind == "MergeStmt":
         raise unsupported("MERGE", hint="use INSERT … ON CONFLICT")

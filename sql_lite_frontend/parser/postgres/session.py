@@ -138,7 +138,7 @@ def _close(_: Translator, fields: Node) -> Translated:
 
 def _prepare(translator: Translator, fields: Node) -> Translated:
     types = tuple(translator.column_type(each) for each in fields.get("argtypes", ()))
-    statement, tag = translator.apply(dml.RULES, fields["query"])
+    statement, tag = dml.main_statement(translator, fields["query"])
     count, translator.parameter_count = max(translator.parameter_count, len(types)), 0
     return postgres_ast.Prepare(fields["name"], types, statement, count, tag), "PREPARE"
 

@@ -51,9 +51,13 @@ def expand_views(statement: Any, views: Mapping[str, View]) -> Any:
 
     Raises 42809 if the statement writes to a view, and 54001 if it reads too many.
     """
-    if isinstance(statement, ast.Insert | ast.Update | ast.Delete) and statement.table.name in views:
-        message = f"cannot write to view {statement.table.name}"
-        raise SqlError("42809", message, statement.table.location, "write to the tables that it reads")
+    parts = (
+        (statement.statement, *dict(statement.writes).values()) if type(statement) is ast.WithWrites else (statement,)
+    )
+    for each in parts:
+        if isinstance(each, ast.Insert | ast.Update | ast.Delete) and each.table.name in views:
+            message = f"cannot write to view {each.table.name}"
+            raise SqlError("42809", message, each.table.location, "write to the tables that it reads")
     count = 0
 
     def expand(node: Any, depth: int, location: int) -> ast.DerivedTable | None:

@@ -1,0 +1,98 @@
+"""Execution of a statement that has INSERT, UPDATE or DELETE inside WITH.
+
+The writes run in their written order, and then the main statement. As in PostgreSQL, all parts read the tables as they
+were before the statement, so only RETURNING passes rows from one to the next.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.builder import Executable
+from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator
+from argosy.sql.executor.scan import InMemoryScan
+from argosy.sql.executor.subquery import evaluate_subquery
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.write import WriteExecutor, WriteResult
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.planner import plan
+from argosy.sql.planner.with_writes import HIDDEN_WRITE
+from argosy.sql.session.result import Result
+from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.unpublished.transaction import as_loading
+
+
+class WithWritesRun:
+    """One execution of a statement with writes inside WITH."""
+
+    def __init__(self, compiled: Executable, schema: Schema, state: TransactionState) -> None:
+        self._compiled = compiled
+        self._schema = schema
+        self._state = state
+        self._earlier_writes: Any = None  # the write buffer before the statement, if a part must read through it
+
+    def run(self, params: tuple[Any, ...]) -> Coro[Result]:
+        """Execute all parts and compute all rows. The caller must undo the writes if this raises."""
+        compiled, state, prepared = self._compiled, self._state, self._compiled.prepared
+        if any(each.kind == HIDDEN_WRITE for each in prepared.init_plans):
+            if as_loading(state.transaction):
+                message = (
+                    "reading a table that a WITH query changes is not supported in a transaction that creates tables"
+                )
+                raise SqlError("0A000", message, hint="commit the schema change first")
+            self._earlier_writes = dict(state.transaction.state.writes)
+        start = replace(compiled, init_plans=()).start
+        execution = yield from start(state.transaction, params, state.environment, state.workspace)
+        values = list(execution.params)
+        execution = execution.with_params(values)
+        for each, planned in zip(compiled.init_plans, prepared.init_plans, strict=True):
+            if each.writer is None:
+                with self._before_statement():
+                    values[each.position] = yield from evaluate_subquery(each.kind, each.factory(execution), execution)
+            else:
+                written = yield from self._write(planned.query, each.writer, each.factory(execution), execution)
+                values[each.position] = execution.spool()
+                if written.rows:
+                    values[each.position].append(written.rows)
+        if compiled.writer is not None:
+            written = yield from self._write(prepared.root, compiled.writer, compiled.factory(execution), execution)
+            returned = written.rows if prepared.columns else None
+            return Result(prepared.columns, written.count, returned, None, compiled.column_types, written.last_row_id)
+        with self._before_statement():
+            rows = yield from _all_rows(compiled.factory(execution))
+        return Result(prepared.columns, first_batch=rows, column_types=compiled.column_types)
+
+    def _write(
+        self, root: Any, writer: WriteExecutor, source: Operator, execution: ExecutionContext
+    ) -> Coro[WriteResult]:
+        if self._earlier_writes is not None and isinstance(root, plan.Insert):
+            with self._before_statement():
+                rows = yield from _all_rows(source)
+            source = InMemoryScan(iter((rows,) if rows else ()))
+        written = yield from writer.execute(source, execution, self._schema, self._state)
+        self._state.table_sizes.note_write(root.table, written.count)
+        return written
+
+    @contextmanager
+    def _before_statement(self) -> Iterator[None]:
+        """Hide this statement's writes from the reads inside the context, which must not write."""
+        if self._earlier_writes is None:
+            yield
+            return
+        attempt = self._state.transaction.state
+        current, attempt.writes = attempt.writes, self._earlier_writes
+        try:
+            yield
+        finally:
+            self._earlier_writes, attempt.writes = attempt.writes, current
+
+
+def _all_rows(source: Operator) -> Coro[Rows]:
+    rows, memory = Rows(), MemoryTracker("a query in a statement that writes inside WITH")
+    while (batch := (yield from source.next())) is not None:
+        memory.add(batch)
+        rows += batch
+    return rows

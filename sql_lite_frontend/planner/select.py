@@ -65,7 +65,7 @@ class SelectPlanner:
                 or (self._set_calls.bind(node, self._group_binder) if self._windows.allowed else None)
             ),
         )
-        self._windows: WindowPlanner = WindowPlanner(context, select.windows, self._group_binder.bind)
+        self._windows: WindowPlanner = WindowPlanner(context, select.windows, self._bind_window_input)
         self._aggregates = aggregate_binder.aggregates
         self._from = FromPlanner(context, self._scope, outer_scope)
         self._subquery_fields: list[Field] = []
@@ -164,6 +164,11 @@ class SelectPlanner:
         field = output_field(key, "key")
         self._group_keys.setdefault(key, replace(field, nullable=True) if self._select.grouping_sets else field)
         return key
+
+    def _bind_window_input(self, node: Any) -> Expression:
+        """Bind an expression inside a window call. Its field must be nullable if a grouping set can make it NULL."""
+        value = self._group_binder.bind(node)
+        return with_nullable_keys(replace_with_fields(value, self._group_keys)) if self._select.grouping_sets else value
 
     def _add_dependent_keys(self, *needed: Expression | None) -> None:
         """Also group by the needed columns of each table whose primary key is grouped: they are constant per group."""

@@ -38,6 +38,7 @@ from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import row_layout
 from tests.fuzz import lmdb_files
 from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
+from tests.fuzz.postgres_sql import postgres_sql
 
 # A target takes the case's random source and a scratch directory that all cases of a run share.
 Target = Callable[[Random, Path], None]
@@ -371,6 +372,7 @@ TARGETS: dict[str, Target] = {
         mvcc_keys,
         sql_keys,
         sql_rows,
+        postgres_sql,
         lmdb_histories,
         lmdb_bit_flips,
         lmdb_garbage,

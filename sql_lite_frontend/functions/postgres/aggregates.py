@@ -1,0 +1,65 @@
+"""The accumulators of the aggregates whose results are particular to PostgreSQL."""
+
+from decimal import ROUND_HALF_UP, Context, Decimal
+from typing import Any
+
+from argosy.sql.base.values import NUMERIC_PLACES_MAX
+from argosy.sql.functions.accumulators import Count
+from argosy.sql.functions.library.json_values import assemble
+from argosy.sql.functions.postgres.arithmetic import divide_numeric, scale_of
+from argosy.sql.functions.postgres.mathematics import round_numeric
+from argosy.sql.functions.signature import check_length, check_text_length
+
+_EXACT = Context(prec=5 * NUMERIC_PLACES_MAX)
+_ROOT = Context(prec=80, rounding=ROUND_HALF_UP)
+
+
+class WideSum(Count):
+    """The sum of bigint values, which is a NUMERIC."""
+
+    def __init__(self) -> None:
+        self.total = None
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of non-NULL values."""
+        if values:
+            self.total = sum(values, self.total or 0)
+
+    def result(self) -> Any:
+        """Return the sum, or None if there were no values."""
+        return None if self.total is None else Decimal(self.total)
+
+
+class ExactVariance(Count):
+    """The variance or the standard deviation of integers or NUMERIC values, from exact sums."""
+
+    def __init__(self, population: bool, stddev: bool) -> None:
+        super().__init__()
+        self._population, self._stddev = population, stddev
+        self._sum = self._squares = Decimal()
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of non-NULL values."""
+        self.total += len(values)
+        for each in values:
+            self._sum, self._squares = _EXACT.add(self._sum, each), _EXACT.fma(each, each, self._squares)
+
+    def result(self) -> Any:
+        """Return the value of the aggregate, or None if there were too few values."""
+        divisor = self.total * (self.total - (not self._population))
+        if not divisor:
+            return None
+        spread = _EXACT.subtract(_EXACT.multiply(self._squares, self.total), _EXACT.multiply(self._sum, self._sum))
+        variance = divide_numeric(spread, Decimal(divisor)) if spread else Decimal()
+        return round_numeric(_ROOT.sqrt(variance), scale_of(variance)) if self._stddev else variance
+
+
+def join_bytes(pairs: list[tuple[bytes, bytes]]) -> bytes:
+    """Concatenate pairs of a value and the separator that comes before it."""
+    check_length(sum(len(value) + len(separator) for value, separator in pairs))
+    return pairs[0][0] + b"".join([separator + value for value, separator in pairs[1:]])
+
+
+def join_members(members: list[str]) -> str:
+    """Return the result of `json_object_agg`."""
+    return check_text_length("{ " + assemble("json", "{}", *members)[1:-1] + " }")

@@ -1,0 +1,189 @@
+"""PostgreSQL's operators and functions on json and jsonb."""
+
+from collections.abc import Callable, Sequence
+from datetime import UTC, tzinfo
+from functools import partial
+from math import isfinite
+from typing import Any
+
+from argosy.sql.base import json_text
+from argosy.sql.base.arrays import Array, element_declared, format_json
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.json_text import dump, load, quote
+from argosy.sql.base.postgres import dates
+from argosy.sql.base.postgres.text import text_encoder
+from argosy.sql.base.postgres.types import OID_TYPES, pg_type_of
+from argosy.sql.base.types import JSON_TYPES, Type, TypeInfo
+from argosy.sql.base.values import to_text
+from argosy.sql.functions.library import json_paths, json_values
+from argosy.sql.functions.library.json_paths import MISSING, TextStep
+from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.postgres.shared import share, shared
+from argosy.sql.functions.signature import check_text_length
+
+
+def json_encoder(info: Any, zone: tzinfo = UTC) -> Callable[[Any], str]:
+    """Return the function that writes a non-NULL value of a type as JSON."""
+    if info.type.element:
+        element = TypeInfo(info.type.element, True, element_declared(info.declared))
+        return partial(format_json, write=json_encoder(element, zone))
+    write = text_encoder(info, zone)
+    match info.type:
+        case Type.BOOLEAN:
+            return to_text
+        case Type.REAL:
+            return lambda value: write(value) if isfinite(value) else quote(write(value))
+        case Type.TIMESTAMP:
+            return lambda value: quote(dates.write_timestamp(value, "T"))
+        case Type.TIMESTAMPTZ:
+            return lambda value: quote(dates.write_timestamptz(zone, value, True))
+    is_bare = info.type in (*JSON_TYPES, Type.INTEGER, Type.NUMERIC) and pg_type_of(info) not in OID_TYPES
+    return write if is_bare else lambda value: check_text_length(quote(write(value)))
+
+
+def _at_path(kind: Type, as_text: bool, text: str, *keys: str | None) -> str | None:
+    path = [TextStep(each) for each in keys if each is not None]
+    return json_values.part_at(kind, text, path, as_text) if len(path) == len(keys) else None
+
+
+def _at_step(kind: Type, as_text: bool, text: str, step: str | int) -> str | None:
+    is_scalar = kind is Type.JSONB and isinstance(step, int) and text[0] not in "[{"  # It acts as an array of one.
+    return json_values.part_at(kind, f"[{text}]" if is_scalar else text, (step,), as_text)
+
+
+def _at_array(kind: Type, as_text: bool, text: str, keys: Array) -> str | None:
+    return _at_path(kind, as_text, text, *keys.items)
+
+
+def _container(text: str, action: str) -> Any:
+    document = load(text)
+    if not isinstance(document, dict | list):
+        raise SqlError("22023", f"cannot {action} scalar")
+    return document
+
+
+def _locate(document: Any, keys: Sequence[str | None]) -> tuple[Any, Any]:
+    """Return the container that a path leads into and the slot in it, which is MISSING if the path leads nowhere."""
+    parent, key = None, MISSING
+    for position, step in enumerate(keys, 1):
+        if step is None:
+            raise SqlError("22004", f"path element at position {position} is null")
+        if position > 1 and not json_paths.has_slot(parent, key):
+            return None, MISSING
+        parent = document if parent is None else parent[key]
+        key = json_paths.slot(parent, TextStep(step))
+        if key is MISSING and isinstance(parent, list):
+            raise SqlError("22P02", f'path element at position {position} is not an integer: "{step[:40]}"')
+    return parent, key
+
+
+def _set(text: str, keys: Array, value: str, create: bool = True) -> str:
+    document = _container(text, "set path in")
+    parent, key = _locate(document, keys.items)
+    if json_paths.has_slot(parent, key) or (create and key is not MISSING and isinstance(parent, dict)):
+        parent[key] = load(value)
+    elif create and key is not MISSING:
+        parent.insert(max(key, 0), load(value))
+    return json_values.canonical(document)
+
+
+def _insert(text: str, keys: Array, value: str, after: bool = False) -> str:
+    document = _container(text, "set path in")
+    parent, key = _locate(document, keys.items)
+    if key is not MISSING and isinstance(parent, list):
+        parent.insert(max(key + after, 0), load(value))
+    elif key is not MISSING:
+        if key in parent:
+            raise SqlError("22023", "cannot replace existing key", hint="use jsonb_set to replace a value")
+        parent[key] = load(value)
+    return json_values.canonical(document)
+
+
+def _delete_path(text: str, keys: Array) -> str:
+    document = _container(text, "delete path in")
+    parent, key = _locate(document, keys.items)
+    if json_paths.has_slot(parent, key):
+        del parent[key]
+    return json_values.canonical(document)
+
+
+def _delete_keys(text: str, *keys: str | None) -> str:
+    document, unwanted = _container(text, "delete from"), set(keys)
+    if isinstance(document, dict):
+        return json_values.canonical({key: each for key, each in document.items() if key not in unwanted})
+    return json_values.canonical([each for each in document if not isinstance(each, str) or each not in unwanted])
+
+
+def _delete_index(text: str, index: int) -> str:
+    if text.startswith("{"):
+        raise SqlError("22023", "cannot delete from object using integer index")
+    return _delete_path(text, Array((str(index),)))
+
+
+def _has_keys(combine: Callable[[Any], bool], text: str, keys: Array) -> bool:
+    value = load(text)
+    members = value if isinstance(value, dict | list) else [value]
+    return combine(each in members for each in keys.items if each is not None)
+
+
+def _array_length(text: str) -> int:
+    document = _container(text, "get array length of a")
+    if isinstance(document, dict):
+        raise SqlError("22023", "cannot get array length of a non-array")
+    return len(document)
+
+
+def _pretty(value: Any, indent: str = "") -> str:
+    if not isinstance(value, dict | list):
+        return dump(value)
+    inner = indent + "    "
+    labels = [f"{quote(each)}: " for each in value] if isinstance(value, dict) else [""] * len(value)
+    members, brackets = (value.values(), "{}") if isinstance(value, dict) else (value, "[]")
+    lines = ",".join(f"\n{inner}{label}{_pretty(each, inner)}" for label, each in zip(labels, members, strict=True))
+    return check_text_length(f"{brackets[0]}{lines}\n{indent}{brackets[1]}")
+
+
+def _object(style: str, keys: Array, values: Array | None = None) -> str:
+    names, texts = (keys.items[::2], keys.items[1::2]) if values is None else (keys.items, values.items)
+    if len(names) != len(texts):
+        raise SqlError("2202E", "each key needs one value")
+    members = map(member, names, (json_text.NULL if each is None else quote(each) for each in texts))
+    return json_values.assemble(style, "{}", *members)
+
+
+def member(key: str | None, value: str) -> str:
+    """Return a member of an object, given its key and the JSON text of its value. Raises 22004 for a NULL key."""
+    if key is None:
+        raise SqlError("22004", "null value not allowed for object key")
+    return json_values.member(key, value)
+
+
+def _define_families() -> None:
+    for name, kind in (("json", Type.JSON), ("jsonb", Type.JSONB)):
+        for as_text, result in ((False, name), (True, "text")):
+            arrow, suffix = ">" * (1 + as_text), "_text" * as_text
+            for step in ("text", "int4"):
+                define(f"-{arrow}", f"{name} {step}", result, partial(_at_step, kind, as_text), nullable=True)
+            define(f"#{arrow}", f"{name} text[]", result, partial(_at_array, kind, as_text), nullable=True)
+            path = partial(_at_path, kind, as_text)
+            define(f"{name}_extract_path{suffix}", f"{name} text...", result, path, nullable=True)
+        define(f"{name}_typeof", name, "text", shared("json_typeof", "json"))
+        define(f"{name}_array_length", name, "int4", _array_length)
+        define(f"{name}_object", "text[] text[]?", name, partial(_object, name))
+        share(f"{name}_strip_nulls", name, name)
+
+
+_define_families()
+share("@>", "jsonb jsonb", "bool")
+share("<@", "jsonb jsonb", "bool")
+share("jsonb_exists ?", "jsonb text", "bool")
+define("jsonb_exists_any ?|", "jsonb text[]", "bool", partial(_has_keys, any))
+define("jsonb_exists_all ?&", "jsonb text[]", "bool", partial(_has_keys, all))
+define("||", "jsonb jsonb", "jsonb", json_values.concatenate)
+define("-", "jsonb text", "jsonb", _delete_keys)
+define("-", "jsonb text[]", "jsonb", lambda text, keys: _delete_keys(text, *keys.items))
+define("-", "jsonb int4", "jsonb", _delete_index)
+define("#-", "jsonb text[]", "jsonb", _delete_path)
+define("jsonb_set", "jsonb text[] jsonb bool?", "jsonb", _set)
+define("jsonb_insert", "jsonb text[] jsonb bool?", "jsonb", _insert)
+define("jsonb_pretty", "jsonb", "text", lambda text: _pretty(load(text)))

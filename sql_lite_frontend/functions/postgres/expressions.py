@@ -1,0 +1,200 @@
+"""PostgreSQL's regular expressions and SIMILAR TO.
+
+Patterns come from clients that share one process, and backtracking can take exponential time. The `regex` library is
+used because, unlike `re`, it can stop a match after a time limit. It also finds the longest match, as POSIX requires.
+"""
+
+import re
+from collections.abc import Iterator
+from functools import lru_cache, partial
+from itertools import islice
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.values import PATTERN_CACHE_SIZE
+from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.signature import check_length
+
+MATCH_SECONDS_MAX = 1.0
+PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
+REPEAT_MAX = 255
+
+_BRACKETS = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*+\]"
+_TOKEN = re.compile(rf"\\.|\[\[:[<>]:\]\]|{_BRACKETS}|\{{([0-9]{{1,9}})(?:,([0-9]{{0,9}}))?\}}|\(\?(?:<?[=!]|[:#])?|.", re.DOTALL)
+_PREFIX = re.compile(r"\*\*\*=|(?:\*\*\*:)?(?:\(\?([a-z]+)\))?")
+_START, _END = r"\m", r"\M"
+_REPLACEMENTS = {r"\y": r"\b", r"\Y": r"\B", r"\b": r"\x08", r"\B": r"\\", r"\e": r"\x1b", "{": r"\{"}
+_REPLACEMENTS |= {"[[:<:]]": _START, "[[:>:]]": _END}
+_KNOWN_ESCAPES = frozenset("abBefnrtuUvxdswDSWAmMyYZ")
+_FLAG_LETTERS = "cgimnpqstwx"
+
+
+def _invalid(reason: object) -> SqlError:
+    return SqlError("2201B", f"invalid regular expression: {str(reason)[:100]}")
+
+
+def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> str:
+    parts, sizes, last, repeated = [], [0], 0, False
+    for match in _TOKEN.finditer(pattern):
+        token, is_repeat = match[0], bool(match[1]) or match[0] in "*+"
+        if token == "(?" or (is_repeat and repeated):
+            raise _invalid("quantifier operand invalid")
+        if token[0] == "\\" and token[1:].isalpha() and token[1:].isascii() and token[1] not in _KNOWN_ESCAPES:
+            raise _invalid("invalid escape \\ sequence")
+        if token[0] == "(":
+            sizes.append(0)
+        elif token == ")" and len(sizes) > 1:
+            last = sizes.pop()
+        elif match[1]:
+            if (count := max(int(match[1]), int(match[2] or 0))) > REPEAT_MAX:
+                raise _invalid("invalid repetition count(s)")
+            last *= count
+        else:
+            last = len(token)
+        sizes[-1] += last * (token[0] != "(")
+        if sizes[-1] > PATTERN_SIZE_MAX:
+            raise _invalid("regular expression is too complex")
+        if token.startswith("[^") and not dot_matches_newline:
+            token = rf"(?:(?!\n){token})"
+        parts.append(r"\Z" if token == "$" and not anchors_lines else _REPLACEMENTS.get(token, token))
+        repeated = is_repeat
+    return "".join(parts)
+
+
+@lru_cache(PATTERN_CACHE_SIZE)
+def _compile(pattern: str, letters: str, longest: bool) -> Any:
+    import regex
+
+    if unknown := set(letters) - set(_FLAG_LETTERS):
+        raise SqlError("22023", f'invalid regular expression option: "{min(unknown)}"')
+    prefix = _PREFIX.match(pattern)
+    assert prefix is not None, "the prefix is optional"
+    letters, body = letters + ("q" if prefix[0] == "***=" else prefix[1] or ""), pattern[prefix.end() :]
+    newline = next((each for each in reversed(letters) if each in "mnpsw"), "s")
+    flags = regex.IGNORECASE * (letters.rfind("i") > letters.rfind("c")) | regex.VERBOSE * ("x" in letters)
+    flags |= regex.DOTALL * (newline in "sw") | regex.MULTILINE * (newline in "mnw")
+    flags |= regex.POSIX * (longest and "|" in body and not re.search(r"[*+?}]\?", body))
+    source = _translate(re.escape(body) if "q" in letters else body, newline in "sw", newline in "mnw")
+    try:
+        return regex.compile(source, flags, cache_pattern=False)
+    except (regex.error, OverflowError, RecursionError) as error:
+        raise _invalid(error) from None
+
+
+def _too_slow() -> SqlError:
+    message = f"regular expression took more than {MATCH_SECONDS_MAX:g} second for one value"
+    return SqlError("54000", message, hint="avoid repetitions inside repetitions, such as (a+)+")
+
+
+def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterator[Any]:
+    """Yield the matches that begin at the 1-based position `start` or later. Raises 2201B, 22023 or 54000."""
+    if start < 1:
+        raise SqlError("22023", f'invalid value for parameter "start": {start}')
+    try:
+        if start <= len(text) + 1:
+            yield from _compile(pattern, flags, True).finditer(text, start - 1, timeout=MATCH_SECONDS_MAX)
+    except (TimeoutError, MemoryError):
+        raise _too_slow() from None
+
+
+def _matches(text: str, pattern: str, flags: str = "") -> bool:
+    try:
+        return _compile(pattern, _single(flags), False).search(text, timeout=MATCH_SECONDS_MAX) is not None
+    except (TimeoutError, MemoryError):
+        raise _too_slow() from None
+
+
+def _single(flags: str) -> str:
+    if "g" in flags:
+        raise SqlError("22023", 'this function does not support the "global" option')
+    return flags
+
+
+def _span(text: str, pattern: str, start: int, number: int, flags: str, group: int) -> tuple[int, int] | None:
+    """Return the extent of a group in the match with this 1-based number."""
+    if number < 1 or group < 0:
+        raise SqlError("22023", "the number of a match starts at 1, and that of a subexpression at 0")
+    match = next(islice(find_all(text, pattern, _single(flags), start), number - 1, None), None)
+    if match is None or group > max(match.re.groups, 1):
+        return None
+    span: tuple[int, int] = match.span(min(group, match.re.groups))
+    return span if span[0] >= 0 else None
+
+
+def _substr(text: str, pattern: str, start: int = 1, number: int = 1, flags: str = "", group: int = 0) -> str | None:
+    span = _span(text, pattern, start, number, flags, group)
+    return None if span is None else text[span[0] : span[1]]
+
+
+def _instr(text: str, pattern: str, start: int = 1, number: int = 1, end: int = 0, flags: str = "", group: int = 0) -> int:
+    if end not in (0, 1):
+        raise SqlError("22023", f'invalid value for parameter "endoption": {end}')
+    span = _span(text, pattern, start, number, flags, group)
+    return 0 if span is None else span[end] + 1
+
+
+def _count(text: str, pattern: str, start: int = 1, flags: str = "") -> int:
+    return sum(1 for _ in find_all(text, pattern, _single(flags), start))
+
+
+def _replace(text: str, pattern: str, replacement: str, start: int, number: int = 1, flags: str = "") -> str:
+    """Replace the match with this 1-based number, or all matches if it is 0."""
+    if number < 0:
+        raise SqlError("22023", f'invalid value for parameter "n": {number}')
+    template, parts, position, length = re.split(r"\\([1-9&\\])", replacement), [], 0, 0
+    for match in islice(find_all(text, pattern, flags, start), max(number - 1, 0), number or None):
+        parts.append(text[position : match.start()])
+        position = match.end()
+        for index, piece in enumerate(template):
+            if index % 2 and piece != "\\":
+                group = 0 if piece == "&" else int(piece)
+                piece = (match[group] or "") if group <= match.re.groups else ""
+            length += len(piece) or 1
+            check_length(length)
+            parts.append(piece)
+    return "".join(parts) + text[position:]
+
+
+def _similar_to_escape(pattern: str, escape: str = "\\") -> str:
+    """Convert the pattern of SIMILAR TO to a regular expression. Escaped double quotes enclose its only group."""
+    if len(escape) > 1:
+        raise SqlError("22025", "invalid escape string", hint="the escape string must be empty or one character")
+    separators = iter(("){1,1}?(", "){1,1}(?:"))
+    special = {"%": ".*", "_": ".", "(": "(?:", "\\": r"\\", ".": r"\.", "^": r"\^", "$": r"\$"}
+
+    def convert(token: re.Match[str]) -> str:
+        if not escape or token[0][0] != escape:
+            return special.get(token[0], token[0])
+        if token[0][1:] != '"':
+            return "\\" + token[0][1:] if token[0][1:] else ""
+        if (separator := next(separators, None)) is None:
+            raise SqlError("2201B", "a SQL regular expression may not contain more than two escaped double quotes")
+        return separator
+
+    escaped = f"{re.escape(escape)}.?|" if escape else ""
+    return "^(?:" + re.sub(f"{escaped}{_BRACKETS}|.", convert, pattern, flags=re.DOTALL) + ")$"
+
+
+def _similar_substring(text: str, pattern: str, escape: str) -> str | None:
+    head, separator, rest = _similar_to_escape(pattern, escape).partition("){1,1}?(")
+    return _substr(text, (head.replace(".*", ".*?") if separator else head) + separator + rest, group=1)
+
+
+define("~", "text text", "bool", _matches)
+define("~*", "text text", "bool", partial(_matches, flags="i"))
+define("!~", "text text", "bool", lambda text, pattern: not _matches(text, pattern))
+define("!~*", "text text", "bool", lambda text, pattern: not _matches(text, pattern, "i"))
+define("regexp_like", "text text text?", "bool", _matches)
+define("regexp_count", "text text int4? text?", "int4", _count)
+define("regexp_instr", "text text int4? int4? int4? text? int4?", "int4", _instr)
+define("regexp_substr", "text text int4? int4? text? int4?", "text", _substr, nullable=True)
+define("regexp_replace", "text text text int4 int4? text?", "text", _replace)
+define(
+    "regexp_replace",
+    "text text text text?",
+    "text",
+    lambda text, pattern, new, flags="": _replace(text, pattern, new, 1, int("g" not in flags), flags),
+)
+define("substring", "text text", "text", partial(_substr, group=1), nullable=True)
+define("substring", "text text text", "text", _similar_substring, nullable=True)
+define("similar_to_escape", "text text?", "text", _similar_to_escape)

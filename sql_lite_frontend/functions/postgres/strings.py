@@ -1,0 +1,196 @@
+"""PostgreSQL's functions of text and bytea."""
+
+import hashlib
+import re
+import unicodedata
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.keywords import quote_identifier
+from argosy.sql.base.postgres.text import read_bytea
+from argosy.sql.base.values import ilike, like
+from argosy.sql.functions import scalar
+from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.postgres.shared import restated, share, shared
+from argosy.sql.functions.signature import check_length, check_text_length
+
+_FORMAT_FIELD = re.compile(r"%(?:([0-9]{1,9})\$)?(-*)(?:([0-9]{1,9})|(\*)(?:([0-9]{1,9})\$)?)?(.?)", re.DOTALL)
+_UNPRINTABLE_BYTE = re.compile(rb"[\\\x00\x80-\xff]")
+_CODECS = {"UTF8": "utf-8", "UNICODE": "utf-8", "SQLASCII": "utf-8", "LATIN1": "latin-1", "WIN1252": "cp1252"}
+
+
+def _substring(text: Any, start: int, length: int | None = None) -> Any:
+    """Return a substring. Positions before the first one count towards `length`."""
+    if length is not None and length < 0:
+        raise SqlError("22011", "negative substring length not allowed")
+    return text[max(start - 1, 0) : None if length is None else max(start - 1 + length, 0)]
+
+
+def _overlay(text: Any, part: Any, start: int, length: int | None = None) -> Any:
+    head = _substring(text, 1, start - 1)
+    return check_text_length(head + part + _substring(text, start + (len(part) if length is None else length)))
+
+
+def _like_escape(pattern: str, escape: str) -> str:
+    """Rewrite a LIKE pattern so that its escape character is the backslash."""
+    if len(escape) > 1:
+        raise SqlError("22025", "invalid escape string", hint="the escape string must be empty or one character")
+    if escape == "\\":
+        return pattern
+    token = rf"{re.escape(escape)}(.?)|\\" if escape else r"(\\)"
+    return re.sub(token, lambda match: "\\" + ("\\" if match[1] is None else match[1]), pattern, flags=re.DOTALL)
+
+
+def quote_literal(text: str) -> str:
+    """Return text as a string constant."""
+    body = text.replace("'", "''").replace("\\", "\\\\")
+    return check_text_length("E" * ("\\" in text) + f"'{body}'")
+
+
+def quote_nullable(text: str | None) -> str:
+    """Return text as a string constant, or NULL."""
+    return "NULL" if text is None else quote_literal(text)
+
+
+def format_text(template: str | None, *texts: str | None) -> str | None:
+    """Evaluate `format`, given the texts of its arguments."""
+    position = length = 0
+
+    def take(number: str | None) -> str | None:
+        nonlocal position
+        position = position + 1 if number is None else int(number)
+        if not 1 <= position <= len(texts):
+            raise SqlError("22023", "too few arguments for format()")
+        return texts[position - 1]
+
+    def expand(field: re.Match[str]) -> str:
+        nonlocal length
+        number, flags, digits, star, width_number, code = field.groups()
+        if field[0] == "%%":
+            return "%"
+        if code not in ("s", "I", "L"):
+            raise SqlError("22023", f'unrecognized format() type specifier "{code}"', hint='for a single "%" use "%%"')
+        width = _read_width(take(width_number) if star else digits)
+        text = take(number)
+        if code == "I" and text is None:
+            raise SqlError("22004", "null values cannot be formatted as an SQL identifier")
+        text = quote_nullable(text) if code == "L" else quote_identifier(text or "") if code == "I" else text or ""
+        length += max(len(text), abs(width))
+        check_length(length)
+        return text.ljust(abs(width)) if flags or width < 0 else text.rjust(width)
+
+    return None if template is None else _FORMAT_FIELD.sub(expand, template)
+
+
+def _read_width(text: str | None) -> int:
+    if not re.fullmatch("-?[0-9]{1,9}", text or "0"):
+        raise SqlError("22P02", "the width in format() must be an integer")
+    return int(text or 0)
+
+
+_encode = restated("22023", shared("encode", "bytea text"))
+_decode = restated("22023", shared("decode", "text text"))
+
+
+def _to_escaped(data: bytes) -> str:
+    escaped = _UNPRINTABLE_BYTE.sub(lambda match: b"\\\\" if match[0] == b"\\" else b"\\%03o" % ord(match[0]), data)
+    return check_text_length(escaped.decode())
+
+
+def _recode(convert: Callable[[Any, str], Any], value: Any, encoding: str) -> Any:
+    codec = _CODECS.get(re.sub("[-_]", "", encoding.upper()))
+    if codec is None:
+        raise SqlError("22023", f'encoding "{encoding[:40]}" is not supported', hint="use UTF8, LATIN1 or WIN1252")
+    try:
+        result = convert(value, codec)
+    except UnicodeError:
+        state = "22P05" if isinstance(value, str) else "22021"
+        raise SqlError(state, f'the value is not valid in encoding "{encoding}"') from None
+    if isinstance(result, str) and "\0" in result:
+        raise SqlError("22021", f'invalid byte sequence for encoding "{encoding}": 0x00')
+    return result
+
+
+def _check_index(index: int, count: int) -> int:
+    if not 0 <= index < count:
+        raise SqlError("2202E", f"index {index} out of valid range, 0..{count - 1}")
+    return index
+
+
+def _set_byte(data: bytes, index: int, value: int) -> bytes:
+    return data[: _check_index(index, len(data))] + bytes((value & 0xFF,)) + data[index + 1 :]
+
+
+def _normalize(text: str, form: Any = "NFC") -> str:
+    if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
+        raise SqlError("22023", f"invalid normalization form: {form[:40]}")
+    return check_text_length(unicodedata.normalize(form.upper(), text))
+
+
+def _digest(algorithm: str, data: bytes) -> bytes:
+    return hashlib.new(algorithm, data).digest()
+
+
+def _concatenate_bytes(left: bytes, right: bytes) -> bytes:
+    check_length((len(left) + len(right)) // 16)  # A row can hold more bytes than a function may build characters.
+    return left + right
+
+
+def _define_families() -> None:
+    for kind in ("text", "bytea"):
+        share("length", kind, "int4")
+        share("octet_length", kind, "int4")
+        share("bit_length", kind, "int4")
+        share("md5", kind, "text")
+        define("position", f"{kind} {kind}", "int4", shared("instr", f"{kind} {kind}"))
+        define("substr substring", f"{kind} int4 int4?", kind, _substring, label="text_substr")
+        define("overlay", f"{kind} {kind} int4 int4?", kind, _overlay)
+    for names, strip in (("btrim", bytes.strip), ("ltrim", bytes.lstrip), ("rtrim", bytes.rstrip)):
+        share(names, "text", "text")
+        share(names, "text text", "text")
+        define(names, "bytea bytea", "bytea", strip)
+    for name in ("lower", "upper", "initcap", "reverse"):
+        share(name, "text", "text")
+    for name in ("left", "right"):
+        share(name, "text int4", "text")
+    for name in ("lpad", "rpad"):
+        share(name, "text int4 text?", "text", "54000")
+    for name in ("sha224", "sha256", "sha384", "sha512"):
+        define(name, "bytea", "bytea", partial(_digest, name))
+
+
+_define_families()
+share("char_length character_length", "text", "int4")
+share("strpos", "text text", "int4")
+share("replace", "text text text", "text")
+share("translate", "text text text", "text")
+share("split_part", "text text int4", "text")
+share("repeat", "text int4", "text", "54000")
+share("starts_with ^@", "text text", "bool")
+share("ascii", "text", "int4")
+share("chr", "int4", "text", "54000")
+share("unistr", "text", "text", "42601")
+share("to_hex", "int8", "text")
+define("to_hex", "int4", "text", lambda value: f"{value % (1 << 32):x}", label="to_hex32")
+define("to_bin", "int4", "text", lambda value: f"{value % (1 << 32):b}", label="to_bin32")
+define("to_bin", "int8", "text", lambda value: f"{value % (1 << 64):b}")
+define("||", "text text", "text", scalar.CONCAT[scalar.TEXT])
+define("||", "bytea bytea", "bytea", _concatenate_bytes)
+define("like", "text text", "bool", like)
+define("ilike", "text text", "bool", ilike)
+define("like", "bytea bytea", "bool", lambda data, pattern: like(data.decode("latin-1"), pattern.decode("latin-1"), "\\"))
+define("like_escape", "text text", "text", _like_escape)
+define("quote_ident", "text", "text", quote_identifier)
+define("encode", "bytea text", "text", lambda data, how: _to_escaped(data) if how == "escape" else _encode(data, how))
+define("decode", "text text", "bytea", lambda text, how: read_bytea(text) if how == "escape" else _decode(text, how))
+define("convert_to", "text name", "bytea", partial(_recode, str.encode))
+define("convert_from", "bytea name", "text", partial(_recode, bytes.decode))
+define("get_byte", "bytea int4", "int4", lambda data, index: data[_check_index(index, len(data))])
+define("get_bit", "bytea int8", "int4", lambda data, at: data[_check_index(at, 8 * len(data)) // 8] >> at % 8 & 1)
+define("set_byte", "bytea int4 int4", "bytea", _set_byte)
+define("normalize", "text text?", "text", _normalize)
+define("is_normalized", "text text?", "bool", lambda text, *form: _normalize(text, *form) == text)
+define("host", "inet", "text", lambda address: address.partition("/")[0])
+define("family", "inet", "int4", lambda address: 6 if ":" in address else 4)

@@ -1,0 +1,168 @@
+"""PostgreSQL's arithmetic on dates, times and intervals, their constructors and templates, and time zones."""
+
+import math
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from functools import partial
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.interval import Interval
+from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, to_local
+from argosy.sql.functions.library import times
+from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.postgres.shared import restated, share, shared
+
+OVERFLOW = "22008"
+# The operators that need no time zone: their name, their operands and their result.
+_OPERATORS = (
+    ("+", "date int4", "date"), ("+", "int4 date", "date"), ("-", "date int4", "date"), ("-", "date date", "int4"),
+    ("+", "date time", "timestamp"), ("+", "time date", "timestamp"),
+    ("+", "timestamp interval", "timestamp"), ("+", "interval timestamp", "timestamp"),
+    ("-", "timestamp interval", "timestamp"),
+    ("+", "time interval", "time"), ("+", "interval time", "time"), ("-", "time interval", "time"),
+    ("+", "interval interval", "interval"), ("-", "interval interval", "interval"), ("-", "time time", "interval"),
+    ("-", "timestamp timestamp", "interval"), ("-", "timestamptz timestamptz", "interval"),
+)  # fmt: skip
+_add = restated(OVERFLOW, shared("+", "timestamp interval", times.OPERATORS))
+_age = shared("age", "timestamp timestamp")
+_make_timestamp = restated(OVERFLOW, shared("make_timestamp", "int4 int4 int4 int4 int4 float8"))
+_read_template = restated("22007", shared("to_timestamp", "text text"))
+_write_template = shared("to_char", "timestamp text")
+
+
+def _add_in(zone: tzinfo, value: datetime, amount: Interval) -> Any:
+    """Add months and days on the local calendar, and then the rest as elapsed time."""
+    if zone is UTC:
+        return _add(value, amount)
+    months, days, micros = amount.parts
+    for step in filter(None, (Interval(months, 0, 0), Interval(0, days, 0))):
+        value = from_local(zone, _add(to_local(zone, value), step))
+    return _add(value, Interval(0, 0, micros))
+
+
+def _add_to_date(day: Any, amount: Interval) -> Any:
+    return _add(datetime(day.year, day.month, day.day), amount)
+
+
+def _finite(function: Callable[..., Any], *arguments: Any) -> Any:
+    """Call a function that makes a date, a time or an interval, none of which can be infinite."""
+    if not all(math.isfinite(each) for each in arguments if isinstance(each, float)):
+        raise out_of_range("date or time")
+    return restated(OVERFLOW, function)(*arguments)
+
+
+def _fixed_zone(offset: Interval) -> tzinfo:
+    if offset.parts[:2] != (0, 0) or abs(offset) >= timedelta(days=1):
+        raise SqlError("22023", "an interval that is a time zone must be shorter than a day")
+    return timezone(timedelta(microseconds=offset.parts[2]))
+
+
+def _bin(stride: Interval, value: datetime, origin: datetime) -> Any:
+    if stride.parts[0]:
+        raise SqlError("0A000", "timestamps cannot be binned into intervals containing months or years")
+    if stride <= timedelta():
+        raise SqlError(OVERFLOW, "stride must be greater than zero")
+    try:
+        return value - (value - origin) % stride
+    except OverflowError:
+        raise out_of_range() from None
+
+
+def _overlaps(*ends: Any) -> bool | None:
+    """Evaluate OVERLAPS. A NULL end is unknown, so the other end of that period is taken as its start."""
+    periods = [sorted(each for each in pair if each is not None) for pair in (ends[:2], ends[2:])]
+    if not all(periods):
+        return None
+    first, second = sorted(periods, key=lambda each: each[0])
+    if first[0] != second[0] and len(first) == 2 and second[0] < first[1]:
+        return True
+    return first[0] == second[0] if len(first) == len(second) == 2 else None
+
+
+def _to_char(zone: tzinfo, value: datetime, template: str) -> Any:
+    to_local(zone, value)  # This checks the range.
+    return _write_template(value.astimezone(zone), template)
+
+
+def _number_to_char(value: Any, template: str) -> Any:
+    if not math.isfinite(value):
+        raise SqlError("0A000", "to_char does not support NaN and Infinity")
+    return shared("to_char", "numeric text")(value, template)
+
+
+def _make_timestamptz(zone: tzinfo, *fields: Any) -> datetime:
+    if len(fields) > 6:  # An offset counts to the east here.
+        name = fields[6]
+        zone = find_zone({"+": "-", "-": "+"}.get(name[:1], name[:1]) + name[1:])
+    return from_local(zone, _finite(_make_timestamp, *fields[:6]))
+
+
+def _define_families() -> None:
+    for name, operands, result in _OPERATORS:
+        define(name, operands, result, restated(OVERFLOW, shared(name, operands, times.OPERATORS)))
+    for name, operands in (("*", "interval float8"), ("*", "float8 interval"), ("/", "interval float8")):
+        define(name, operands, "interval", partial(_finite, shared(name, operands, times.OPERATORS)))
+    for kind, add, context in (("date", _add_to_date, ""), ("timestamptz", _add_in, "zone")):
+        result = "timestamp" if kind == "date" else kind
+        define("+", f"{kind} interval", result, add, context=context)
+        define("+", f"interval {kind}", result, partial(_commuted, add), context=context)
+        define("-", f"{kind} interval", result, partial(_negated, add), context=context)
+    for kind in ("timestamp", "timestamptz"):
+        define("date_bin", f"interval {kind} {kind}", kind, _bin)
+    for kind in ("timestamp", "timestamptz", "time"):
+        define("overlaps", " ".join((kind,) * 4), "bool", _overlaps, nullable=True, strict=False)
+    for kind in ("date", "timestamp", "timestamptz", "interval"):
+        define("isfinite", kind, "bool", lambda _: True)
+    for kind in ("int4", "int8", "numeric", "float4", "float8"):
+        define("to_char", f"{kind} text", "text", _number_to_char)
+    for name in ("justify_days", "justify_hours", "justify_interval"):
+        share(name, "interval", "interval", OVERFLOW)
+    for name, fields, result in (
+        ("make_date", "int4 int4 int4", "date"),
+        ("make_time", "int4 int4 float8", "time"),
+        ("make_timestamp", "int4 int4 int4 int4 int4 float8", "timestamp"),
+        ("make_interval", "int4? int4? int4? int4? int4? int4? float8?", "interval"),
+        ("to_timestamp", "float8", "timestamptz"),
+    ):
+        define(name, fields, result, partial(_finite, shared(name, fields)))
+
+
+def _commuted(add: Callable[..., Any], *arguments: Any) -> Any:
+    return add(*arguments[:-2], arguments[-1], arguments[-2])
+
+
+def _negated(add: Callable[..., Any], *arguments: Any) -> Any:
+    return add(*arguments[:-1], times.negate(arguments[-1]))
+
+
+_define_families()
+define("neg -", "interval", "interval", times.negate)
+define("date_add", "timestamptz interval", "timestamptz", _add_in, context="zone")
+define("date_subtract", "timestamptz interval", "timestamptz", partial(_negated, _add_in), context="zone")
+define("age", "timestamp timestamp", "interval", _age)
+define(
+    "age",
+    "timestamptz timestamptz",
+    "interval",
+    lambda zone, end, start: _age(to_local(zone, end), to_local(zone, start)),
+    context="zone",
+)
+define("timezone", "text timestamptz", "timestamp", lambda zone, value: to_local(find_zone(zone), value))
+define("timezone", "text timestamp", "timestamptz", lambda zone, value: from_local(find_zone(zone), value))
+define("timezone", "interval timestamptz", "timestamp", lambda offset, value: to_local(_fixed_zone(offset), value))
+define("timezone", "interval timestamp", "timestamptz", lambda offset, value: from_local(_fixed_zone(offset), value))
+define("timezone", "timestamptz", "timestamp", to_local, context="zone")
+define("timezone", "timestamp", "timestamptz", from_local, context="zone")
+define("make_timestamptz", "int4 int4 int4 int4 int4 float8 text?", "timestamptz", _make_timestamptz, context="zone")
+define("to_char", "timestamp text", "text", _write_template)
+define("to_char", "timestamptz text", "text", _to_char, context="zone")
+share("to_char", "interval text", "text", "22007")
+share("to_date", "text text", "date", "22007")
+define(
+    "to_timestamp",
+    "text text",
+    "timestamptz",
+    lambda zone, text, template: from_local(zone, _read_template(text, template).replace(tzinfo=None)),
+    context="zone",
+)

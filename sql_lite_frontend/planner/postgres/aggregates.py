@@ -1,0 +1,108 @@
+"""The argument types and result types of PostgreSQL's aggregates.
+
+Most are built from the aggregates of the other dialect, which ranges and sliding windows can compute. The average of
+integers, for example, is a NUMERIC quotient of a sum and a count.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.functions.accumulators import Collector
+from argosy.sql.functions.aggregate import JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES, WIDE_SUM
+from argosy.sql.functions.postgres.aggregates import ExactVariance, WideSum, join_bytes, join_members
+from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS
+from argosy.sql.planner.binding.coercion import strict, to_client_type
+from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
+from argosy.sql.planner.postgres.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
+from argosy.sql.planner.postgres.operators import comparable
+from argosy.sql.planner.postgres.registry import Arguments, Mode, Site
+
+# Registers an aggregate and returns the field of its result. It takes the name, the input and the `TypeInfo` of the
+# result, and optionally `separator` and `accumulator`, as in `plan.Aggregate`.
+Register = Callable[..., Expression]
+_TEXT, _BYTEA, _BOOL, _INT8, _NUMERIC, _FLOAT8 = map(named_type, ("text", "bytea", "bool", "int8", "numeric", "float8"))
+# Whether each is over the population, and whether it is a standard deviation.
+_SPREADS = {
+    **dict.fromkeys(("variance", "var_samp"), (False, False)),
+    **dict.fromkeys(("stddev", "stddev_samp"), (False, True)),
+    "var_pop": (True, False),
+    "stddev_pop": (True, True),
+}
+
+
+def bind_aggregate(args: Arguments, register: Register, site: Site) -> Expression:
+    """Bind an aggregate other than `count(*)`, and return the expression for its result. Raises 42883."""
+    args = tuple(each if is_untyped(each) else to_client_type(each) for each in args)
+    if site.name == "string_agg" and len(args) == 2:
+        bound: Expression | None = _string_agg(args, register, site)
+    else:
+        bound = _bind_unary(args[0], register, site) if len(args) == 1 else None
+    if bound is None:
+        raise undefined_call(args, site)
+    return bound
+
+
+def _bind_unary(value: Expression, register: Register, site: Site) -> Expression | None:
+    name = site.name
+    if name in ("bool_and", "bool_or", "every"):
+        fits = is_untyped(value) or value.type is Type.BOOLEAN
+        return register(name, implicit(value, _BOOL, site), _BOOL.info) if fits else None
+    value = resolve_unknown(value)
+    kind = type_of(value)
+    if name == "count":
+        return register(name, bare(value), _INT8.info)
+    if name in ("min", "max", "mode", "percentile_disc"):
+        comparable(value, value, site)
+        result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
+        return register(name, bare(value), result.info._replace(declared=value.declared) if kind.name == "bpchar" else result.info)
+    if (style := JSON_ARRAY_AGGREGATES.get(name) or JSON_OBJECT_AGGREGATES.get(name)) in ("json", "jsonb"):
+        make = partial(Collector, join_members) if name == "json_object_agg" else None
+        return register(name, value, named_type(str(style)).info, accumulator=make)
+    if name in ("sum", "avg") and value.type in (Type.INTERVAL, Type.TIME):
+        return register(name, implicit(value, named_type("interval"), site), named_type("interval").info)
+    return _bind_numeric(value, register, site) if value.type in NUMBER_TYPES else None
+
+
+def _bind_numeric(value: Expression, register: Register, site: Site) -> Expression | None:
+    name, kind, is_float = site.name, type_of(value), value.type is Type.REAL
+    if name in ("bit_and", "bit_or", "bit_xor") and value.type is Type.INTEGER:
+        return register(name, bare(value), kind.info)
+    if name == "sum":
+        return _sum(value, register, site)
+    if name == "avg" and not is_float:
+        total = implicit(_sum(value, register, site), _NUMERIC, site)
+        return bind_postgres_call("/", (total, register("count", bare(value), _INT8.info)), site)
+    if name in _SPREADS and not is_float:
+        return register(f"exact {name}", bare(value), _NUMERIC.info, accumulator=partial(ExactVariance, *_SPREADS[name]))
+    is_known = name in ("avg", *_SPREADS, *REGRESSIONS, *ORDERED_SET_AGGREGATES)
+    return register(name, bare(value), _FLOAT8.info) if is_known else None
+
+
+def _sum(value: Expression, register: Register, site: Site) -> Expression:
+    kind = type_of(value)
+    if kind.name == "float4":
+        return coerce(register("sum", bare(value), _FLOAT8.info), kind.info, Mode.EXPLICIT, site)
+    if kind is _INT8:
+        return register(WIDE_SUM, bare(value), _NUMERIC.info, accumulator=WideSum)
+    return register("sum", bare(value), (_INT8 if value.type is Type.INTEGER else kind).info)
+
+
+def _pair(*both: Any) -> tuple[Any, ...]:
+    return both
+
+
+def _string_agg(args: Arguments, register: Register, site: Site) -> Expression | None:
+    kind = _BYTEA if any(each.type is Type.BLOB for each in args) else _TEXT
+    if not all(is_untyped(each) or each.type is kind.type for each in args):
+        return None
+    value, separator = (implicit(each, kind, replace(site, name="string_agg")) for each in args)
+    if isinstance(separator, Constant) and kind is _TEXT:
+        return register(site.name, value, kind.info, separator=separator.value or "")
+    separator = Operation("coalesce", (separator, Constant("" if kind is _TEXT else b"", value.type)), value.type, False)
+    make = partial(Collector, join_bytes) if kind is _BYTEA else None
+    return register(site.name, strict("pair", (value, separator), value.type, _pair), kind.info, accumulator=make)

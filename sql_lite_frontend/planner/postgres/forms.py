@@ -1,0 +1,179 @@
+"""Binding of PostgreSQL's functions that take values of any type, and of those that read the clock."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from argosy.sql.base import json_text
+from argosy.sql.base.declared import FRACTION_PLACES_MAX, padded_length
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.text import text_encoder
+from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.system.named_oid import named_oid
+from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
+from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.functions.library import json_values, text
+from argosy.sql.functions.postgres import documents, strings
+from argosy.sql.planner.binding.calls import SPECIAL_FORMS
+from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, transaction_time
+from argosy.sql.planner.binding.coercion import strict
+from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call
+from argosy.sql.planner.postgres.casts import TEXT, coerce, implicit, is_untyped, resolve_unknown, type_of
+from argosy.sql.planner.postgres.operators import padded
+from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, form
+
+
+def _written(name: str, encoder: Callable[..., Any], result: Type, value: Expression, site: Site) -> Expression:
+    """Return the text that `encoder`, given the value's type and the session's zone, writes for a value."""
+    value = resolve_unknown(value)
+    info, name = TypeInfo(value.type, True, value.declared), f"{name}_{value.declared or value.type}"
+    if Type.TIMESTAMPTZ not in (value.type, value.type.element):
+        return strict(name, (value,), result, encoder(info))
+    return strict(name, (site.zone(), value), result, lambda zone, each: encoder(info, zone)(each))
+
+
+def _output(value: Expression, site: Site) -> Expression:
+    """Return a value in its output format, which differs from a cast to text for boolean and char(n)."""
+    return padded(value) if value.type is Type.TEXT else _written("output", text_encoder, Type.TEXT, value, site)
+
+
+def _is_text(value: Expression) -> bool:
+    return is_untyped(value) or value.type is Type.TEXT
+
+
+@form("concat")
+def _concat(args: Arguments, site: Site) -> Expression | None:
+    return _with_outputs((Constant("", Type.TEXT), *args), site) if args else None
+
+
+@form("concat_ws", "format")
+def _with_outputs(args: Arguments, site: Site) -> Expression | None:
+    if len(args) < 1 + (site.name == "concat_ws") or not _is_text(args[0]):
+        return None
+    parts = (implicit(args[0], named_type("text"), site), *(_output(each, site) for each in args[1:]))
+    compute: Callable[..., Any] = strings.format_text if site.name == "format" else text.concat_ws
+    return Operation(site.name, parts, Type.TEXT, parts[0].nullable, compute, strict=False)
+
+
+@form("quote_literal", "quote_nullable")
+def _quote(args: Arguments, site: Site) -> Expression | None:
+    if len(args) != 1:
+        return None
+    value = coerce(args[0], TEXT, Mode.EXPLICIT, site)
+    if site.name == "quote_literal":
+        return strict(site.name, (value,), Type.TEXT, strings.quote_literal)
+    return Operation(site.name, (value,), Type.TEXT, False, strings.quote_nullable, strict=False)
+
+
+@form("octet_length")
+def _octet_length(args: Arguments, site: Site) -> Expression | None:
+    return bind_overloaded((padded(args[0]),), site) if len(args) == 1 and padded_length(args[0].declared) else None
+
+
+@form("num_nulls", "num_nonnulls")
+def _count_nulls(args: Arguments, site: Site) -> Expression | None:
+    def count(*values: Any) -> int:
+        return sum((each is None) is (site.name == "num_nulls") for each in values)
+
+    values = tuple(map(resolve_unknown, args))
+    return Operation(site.name, values, Type.INTEGER, False, count, strict=False, declared="INT4") if args else None
+
+
+@form("pg_typeof")
+def _pg_typeof(args: Arguments, site: Site) -> Expression | None:
+    if len(args) != 1:
+        return None
+    name = named_oid(type_of(args[0]).oid, type_of(args[0]).sql_name)
+    # The argument stays in the expression, where an ungrouped column must be noticed.
+    arguments = (Constant(name.name, Type.TEXT), resolve_unknown(args[0]))
+    return Operation(site.name, arguments, Type.INTEGER, False, lambda *_: name, strict=False, declared="REGTYPE")
+
+
+@form("pair")
+def _pair(args: Arguments, site: Site) -> Expression:
+    """Bind the input of an aggregate of a value and a number."""
+    return SPECIAL_FORMS["pair"]((resolve_unknown(args[0]), implicit(args[1], named_type("float8"), site)), site.location)
+
+
+# -- JSON ----------------------------------------------------------------------------------------------------------
+
+
+def _to_json(value: Expression, site: Site) -> Expression:
+    return _written("json", documents.json_encoder, Type.JSON, value, site)
+
+
+def _element(value: Expression, site: Site) -> Expression:
+    return Operation("coalesce", (_to_json(value, site), Constant(json_text.NULL, Type.JSON)), Type.JSON, False)
+
+
+@form("json_element")
+def _json_element(args: Arguments, site: Site) -> Expression:
+    return _element(args[0], site)
+
+
+@form("json_member")
+def _member(args: Arguments, site: Site) -> Expression:
+    if args[0].type in JSON_TYPES or args[0].type.element:
+        raise SqlError("22023", "key value must be scalar, not array, composite, or json", site.location)
+    parts = coerce(args[0], TEXT, Mode.EXPLICIT, site), _element(args[1], site)
+    return Operation("json_member", parts, Type.JSON, False, documents.member, strict=False)
+
+
+@form("to_json", "to_jsonb", "array_to_json")
+def _convert_to_json(args: Arguments, site: Site) -> Expression | None:
+    if len(args) != 1 or (site.name == "array_to_json" and not args[0].type.element):
+        return None
+    target = TypeInfo(Type.JSONB if site.name == "to_jsonb" else Type.JSON)
+    return coerce(_to_json(args[0], site), target, Mode.EXPLICIT, site)
+
+
+@form("json_build_array", "jsonb_build_array", "json_build_object", "jsonb_build_object")
+def _build(args: Arguments, site: Site) -> Expression:
+    style, _, shape = site.name.split("_")
+    if shape == "array":
+        brackets, parts = "[]", [_element(each, site) for each in args]
+    elif len(args) % 2:
+        raise SqlError("22023", "argument list must have even number of elements", site.location)
+    else:
+        pairs = (_member(args[each : each + 2], site) for each in range(0, len(args), 2))
+        brackets, parts = "{}", [each for each in pairs if each is not None]
+    compute = partial(json_values.assemble, style, brackets)
+    return strict(site.name, tuple(parts), json_values.STYLES[style][0], compute)
+
+
+# -- time ----------------------------------------------------------------------------------------------------------
+
+
+@form("now", "transaction_timestamp", "statement_timestamp", "clock_timestamp")
+def _now(args: Arguments, site: Site) -> Expression | None:
+    return None if args else CLOCK_FORMS[site.name]((), site.environment, site.location)
+
+
+@form(*CLOCK_KEYWORDS)
+def _clock_keyword(args: Arguments, site: Site) -> Expression | None:
+    kind, declared = CLOCK_KEYWORDS[site.name], ""
+    if args:
+        if kind is Type.DATE or not isinstance(args[0], Constant) or args[0].type is not Type.INTEGER:
+            return None
+        declared = f"{kind}({max(0, min(args[0].value, FRACTION_PLACES_MAX))})"
+    return coerce(transaction_time(site.environment), TypeInfo(kind, True, declared), Mode.EXPLICIT, site)
+
+
+@form("age")
+def _age(args: Arguments, site: Site) -> Expression | None:
+    if len(args) != 1 or args[0].type not in TEMPORAL_TYPES:
+        return None
+    return bind_overloaded((bind_postgres_call("current_date", (), site), args[0]), site)
+
+
+@form("overlaps")
+def _overlaps(args: Arguments, site: Site) -> Expression | None:
+    """Bind OVERLAPS, in which an interval can stand for the end of a period."""
+    if len(args) != 4:
+        return None
+    ends = [
+        bind_postgres_call("+", (args[position - 1], each), site) if position % 2 and each.type is Type.INTERVAL else each
+        for position, each in enumerate(args)
+    ]
+    return bind_overloaded(tuple(ends), replace(site, name="overlaps"))

@@ -154,7 +154,9 @@ def compile_aggregate_input(aggregate: plan.Aggregate, fields: Sequence[Field]) 
 
 def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Any]:
     """Return the function that creates an accumulator for `aggregate`."""
-    return functions.accumulator_factory(aggregate.name, aggregate.distinct, aggregate.separator, aggregate.order)
+    return functions.accumulator_factory(
+        aggregate.name, aggregate.distinct, aggregate.separator, aggregate.order, aggregate.accumulator
+    )
 
 
 def build_aggregation(node: plan.GroupBy, source: OperatorFactory) -> OperatorFactory:

@@ -226,19 +226,24 @@ AGGREGATES: dict[str, Callable[..., Count]] = {
 }
 # PostgreSQL's `array_agg` of scalars and of arrays.
 ARRAY_AGGREGATES = {"array_agg": partial(ArrayCollector, False), "array_stack": partial(ArrayCollector, True)}
+WIDE_SUM = "wide sum"  # the name in a plan of a sum of INTEGER values that is a NUMERIC
 STRING_AGGREGATES = ("group_concat", "string_agg")  # aggregates that take a separator
 
 
 def accumulator_factory(
-    name: str, distinct: bool, separator: str | None, order: Sequence[tuple[bool, bool]] = ()
+    name: str,
+    distinct: bool,
+    separator: str | None,
+    order: Sequence[tuple[bool, bool]] = (),
+    accumulator: Callable[[], Count] | None = None,
 ) -> Callable[[], Any]:
     """Return a function that creates the state of an aggregate for one group.
 
     A string aggregate without a constant `separator` takes pairs of a value and its separator. With `order`, the input
-    also has sort keys, as `ordered` describes.
+    also has sort keys, as `ordered` describes. `accumulator` replaces the one that `name` stands for.
     """
-    plain = ARRAY_AGGREGATES.get(name) or AGGREGATES[name]
-    if name in STRING_AGGREGATES:
+    plain = accumulator or ARRAY_AGGREGATES.get(name) or AGGREGATES[name]
+    if name in STRING_AGGREGATES and accumulator is None:
         plain = partial(Collector, _join_with_separators) if separator is None else partial(plain, separator)
     make: Callable[[], Any] = (lambda: DistinctAggregate(plain())) if distinct else plain
     return partial(ordered, make, order) if order else make

@@ -210,6 +210,7 @@ class Aggregate:
     """An aggregate call. `argument` is None for COUNT(*), and `separator` is set for string aggregates.
 
     `order` holds (descending, NULL first) for each key of ORDER BY. The argument then includes the values of the keys.
+    `accumulator` creates the state of a group, if the aggregate is not one of sql_lite_frontend/functions/aggregate.py.
     """
 
     name: str
@@ -217,6 +218,7 @@ class Aggregate:
     distinct: bool
     separator: str | None = None
     order: tuple[tuple[bool, bool], ...] = ()
+    accumulator: Any = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -175,7 +175,7 @@ def build_merge(node: plan.GroupBy, pushdown: Pushdown, source: OperatorFactory)
     for each in node.aggregates:
         total, *count = (next(remaining) for _ in PARTIAL_AGGREGATES[each.name])
         merged = Operation("pair", (total, *count), total.type, True, _pair, strict=False) if count else total
-        aggregates.append(plan.Aggregate(each.name, merged, False))
+        aggregates.append(plan.Aggregate(each.name, merged, False, accumulator=each.accumulator))
     merge = plan.GroupBy(plan.Values(fields, ()), fields[: len(node.keys)], tuple(aggregates), node.fields)
     aggregation = CompiledAggregation(merge)
     aggregation.factories = [

@@ -8,6 +8,7 @@ from argosy.node.base.codec import encode
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.functions.aggregate import WIDE_SUM
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation
@@ -33,6 +34,7 @@ PARTIAL_AGGREGATES = {
     **{name: (name,) for name in ("count", "sum", "min", "max", "bit_and", "bit_or", "bit_xor")},
     "avg": ("sum", "count"),
     "total": ("sum",),
+    WIDE_SUM: ("sum",),
     "bool_and": ("min",),
     "every": ("min",),
     "bool_or": ("max",),

@@ -17,6 +17,7 @@ from argosy.sql.base.values import DECIMAL_CONTEXT, check_integer, check_real, n
 from argosy.sql.executor.aggregation import accumulator_factory, compile_aggregate_input
 from argosy.sql.executor.window.frames import Partition, frame_extents, frame_parts
 from argosy.sql.expression.nodes import Field
+from argosy.sql.functions.aggregate import WIDE_SUM
 from argosy.sql.planner import plan
 
 # A function yields this between two results when it has worked for long, so that the operator can pause.
@@ -98,6 +99,8 @@ def _sliding_factory(aggregate: plan.Aggregate) -> Callable[[], SlidingCount] | 
     name, argument = aggregate.name, aggregate.argument
     if name == "count":
         return SlidingCount
+    if name == WIDE_SUM:
+        return lambda: SlidingSum(Type.NUMERIC, False)
     if name in ("sum", "avg") and argument is not None and argument.type in NUMBER_TYPES:
         return lambda: SlidingSum(argument.type, name == "avg")
     if name in ("min", "max", "bool_and", "bool_or"):

@@ -1,11 +1,11 @@
 """The functions that split text into arrays or rows, and that join arrays into text."""
 
-import re
 from collections.abc import Iterator
+from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
-from argosy.sql.functions.library.patterns import compile_regex
+from argosy.sql.functions.postgres.expressions import find_all
 from argosy.sql.functions.signature import check_length
 
 
@@ -26,25 +26,25 @@ def split(text: str | None, separator: str | None, null: str | None = None) -> A
     return Array([None if each == null else each for each in parts])
 
 
-def _single_regex(name: str, pattern: str, flags: str) -> re.Pattern[str]:
+def _find(name: str, text: str, pattern: str, flags: str) -> Iterator[Any]:
     if "g" in flags:
         raise SqlError("22023", f'{name}() does not support the "global" option')
-    return compile_regex(pattern, flags)
+    return find_all(text, pattern, flags)
 
 
-def _groups(match: re.Match[str]) -> Array:
+def _groups(match: Any) -> Array:
     return Array(match.groups() or (match[0],))
 
 
 def first_match(text: str, pattern: str, flags: str = "") -> Array | None:
     """Evaluate `regexp_match`: the groups of the first match, or the whole match if the pattern has no group."""
-    match = _single_regex("regexp_match", pattern, flags).search(text)
+    match = next(_find("regexp_match", text, pattern, flags), None)
     return None if match is None else _groups(match)
 
 
 def matches(text: str, pattern: str, flags: str = "") -> Iterator[Array]:
     """Yield the groups of the first match or, with the flag g, of each match."""
-    for match in compile_regex(pattern, flags).finditer(text):
+    for match in find_all(text, pattern, flags):
         yield _groups(match)
         if "g" not in flags:
             return
@@ -53,7 +53,7 @@ def matches(text: str, pattern: str, flags: str = "") -> Iterator[Array]:
 def split_at_matches(text: str, pattern: str, flags: str = "") -> Array:
     """Evaluate `regexp_split_to_array`. An empty match at either end, or directly after another match, is ignored."""
     parts, start = [], 0
-    for match in _single_regex("regexp_split_to_array", pattern, flags).finditer(text):
+    for match in _find("regexp_split_to_array", text, pattern, flags):
         if match.end() > start and match.start() < len(text):
             parts.append(text[start : match.start()])
             start = match.end()

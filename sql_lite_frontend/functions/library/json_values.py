@@ -26,11 +26,12 @@ _POSTGRES_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean"
 _SQLITE_TYPES = {dict: "object", list: "array", str: "text", int: "integer", Decimal: "real", type(None): "null"}
 
 
-def _canonical(value: Any) -> str:
+def canonical(value: Any) -> str:
+    """Return a loaded value as JSONB."""
     return check_text_length(dump(value, canonical=True))
 
 
-def _part(kind: Type, text: str, path: Path, as_text: bool = False) -> str | None:
+def part_at(kind: Type, text: str, path: Path, as_text: bool = False) -> str | None:
     """Return a part of a value of type `kind` as JSON or, with `as_text`, with a string unquoted and null as NULL."""
     value = follow(load(text), path)
     if value is MISSING or (as_text and value is None):
@@ -90,8 +91,8 @@ def concatenate(*texts: str) -> str:
     """Evaluate `||` on JSONB, which merges two objects and otherwise joins arrays."""
     left, right = map(load, texts)
     if isinstance(left, dict) and isinstance(right, dict):
-        return _canonical(left | right)
-    return _canonical([part for each in (left, right) for part in (each if isinstance(each, list) else [each])])
+        return canonical(left | right)
+    return canonical([part for each in (left, right) for part in (each if isinstance(each, list) else [each])])
 
 
 def _remove(document: Any, path: Path) -> Any:
@@ -104,8 +105,8 @@ def _remove(document: Any, path: Path) -> Any:
 def _remove_member(text: str, step: str | int) -> str:
     document = load(text)
     if isinstance(document, list) and isinstance(step, str):
-        return _canonical([each for each in document if each != step])
-    return _canonical(_remove(document, (step,)))
+        return canonical([each for each in document if each != step])
+    return canonical(_remove(document, (step,)))
 
 
 def _sqlite_remove(text: str, *paths: str) -> str | None:
@@ -149,7 +150,7 @@ def _jsonb_set(text: str, keys: str, value: str, create: bool = True) -> str:
         parent[key] = load(value)
     elif create and key is not MISSING:
         parent.insert(0 if key < 0 else len(parent), load(value))
-    return _canonical(document)
+    return canonical(document)
 
 
 def _patch(target: Any, patch: Any) -> Any:
@@ -210,7 +211,7 @@ def _extractors(
     to_path: Callable[..., Path], as_text: bool, steps: tuple[Type, ...], variadic: bool = False
 ) -> list[Signature]:
     def extract(kind: Type, text: str, *arguments: Any) -> str | None:
-        return _part(kind, text, to_path(*arguments), as_text)
+        return part_at(kind, text, to_path(*arguments), as_text)
 
     results = {JSON: JSON, JSONB: JSONB, TEXT: JSON}
     return [
@@ -235,7 +236,7 @@ FUNCTIONS: Overloads = {
     "->>": _extractors(json_paths.arrow_path, True, (TEXT, INT)),
     "#>": _extractors(text_array, False, (TEXT,)),
     "#>>": _extractors(text_array, True, (TEXT,)),
-    "#-": [Signature((JSONB, TEXT), JSONB, lambda text, keys: _canonical(_remove(load(text), text_array(keys))))],
+    "#-": [Signature((JSONB, TEXT), JSONB, lambda text, keys: canonical(_remove(load(text), text_array(keys))))],
     "@>": [Signature((JSONB, JSONB), BOOL, _document_contains)],
     "<@": [Signature((JSONB, JSONB), BOOL, lambda inner, outer: _document_contains(outer, inner))],
     "jsonb_exists": [Signature((JSONB, TEXT), BOOL, lambda text, key: _has_keys(any, text, (key,)))],
@@ -250,7 +251,7 @@ FUNCTIONS: Overloads = {
     "json_remove": [Signature((JSON, TEXT), JSON, _sqlite_remove, nullable=True, variadic=True)],
     "json_patch": [Signature((JSON, JSON), JSON, lambda a, b: check_text_length(dump(_patch(load(a), load(b)))))],
     "json_strip_nulls": [Signature((JSON,), JSON, lambda text: dump(_strip_nulls(load(text))))],
-    "jsonb_strip_nulls": [Signature((JSONB,), JSONB, lambda text: _canonical(_strip_nulls(load(text))))],
+    "jsonb_strip_nulls": [Signature((JSONB,), JSONB, lambda text: canonical(_strip_nulls(load(text))))],
 }
 FUNCTIONS |= {
     prefix + name: signatures

@@ -48,10 +48,10 @@ _WORDS: dict[str, Callable[[datetime], str]] = {
     "DAY": lambda dt: DAY_NAMES[dt.weekday()].ljust(NAME_WIDTH),
     "DY": lambda dt: DAY_NAMES[dt.weekday()][:3],
     **dict.fromkeys(("AM", "PM"), lambda dt: "AM" if dt.hour < 12 else "PM"),
-    "TZ": lambda dt: "UTC" if dt.tzinfo else "",
-    "TZH": lambda dt: "+00",
-    "TZM": lambda dt: "00",
-    "OF": lambda dt: "+00",
+    "TZ": lambda dt: dt.tzname() or "",
+    "TZH": lambda dt: f"{dt:%z}"[:3] or "+00",
+    "TZM": lambda dt: f"{dt:%z}"[3:5] or "00",
+    "OF": lambda dt: f"{_WORDS['TZH'](dt)}:{_WORDS['TZM'](dt)}".removesuffix(":00"),
 }
 _SPELLINGS = [each for name in (*_NUMBERS, *_WORDS) for each in (name, name.lower())] + ["Month", "Mon", "Day", "Dy"]
 _CODES = "|".join(sorted(_SPELLINGS, key=len, reverse=True))

@@ -20,7 +20,9 @@ PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
 REPEAT_MAX = 255
 
 _BRACKETS = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*+\]"
-_TOKEN = re.compile(rf"\\.|\[\[:[<>]:\]\]|{_BRACKETS}|\{{([0-9]{{1,9}})(?:,([0-9]{{0,9}}))?\}}|\(\?(?:<?[=!]|[:#])?|.", re.DOTALL)
+_TOKEN = re.compile(
+    rf"\\.|\[\[:[<>]:\]\]|{_BRACKETS}|\{{([0-9]{{1,9}})(?:,([0-9]{{0,9}}))?\}}|\(\?(?:<?[=!]|[:#])?|.", re.DOTALL
+)
 _PREFIX = re.compile(r"\*\*\*=|(?:\*\*\*:)?(?:\(\?([a-z]+)\))?")
 _START, _END = r"\m", r"\M"
 _REPLACEMENTS = {r"\y": r"\b", r"\Y": r"\B", r"\b": r"\x08", r"\B": r"\\", r"\e": r"\x1b", "{": r"\{"}
@@ -126,7 +128,9 @@ def _substr(text: str, pattern: str, start: int = 1, number: int = 1, flags: str
     return None if span is None else text[span[0] : span[1]]
 
 
-def _instr(text: str, pattern: str, start: int = 1, number: int = 1, end: int = 0, flags: str = "", group: int = 0) -> int:
+def _instr(
+    text: str, pattern: str, start: int = 1, number: int = 1, end: int = 0, flags: str = "", group: int = 0
+) -> int:
     if end not in (0, 1):
         raise SqlError("22023", f'invalid value for parameter "endoption": {end}')
     span = _span(text, pattern, start, number, flags, group)

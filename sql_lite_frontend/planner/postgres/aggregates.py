@@ -59,7 +59,8 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name in ("min", "max", "mode", "percentile_disc"):
         comparable(value, value, site)
         result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
-        return register(name, bare(value), result.info._replace(declared=value.declared) if kind.name == "bpchar" else result.info)
+        declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
+        return register(name, value, result.info._replace(declared=declared))
     if (style := JSON_ARRAY_AGGREGATES.get(name) or JSON_OBJECT_AGGREGATES.get(name)) in ("json", "jsonb"):
         make = partial(Collector, join_members) if name == "json_object_agg" else None
         return register(name, value, named_type(str(style)).info, accumulator=make)
@@ -71,14 +72,16 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
 def _bind_numeric(value: Expression, register: Register, site: Site) -> Expression | None:
     name, kind, is_float = site.name, type_of(value), value.type is Type.REAL
     if name in ("bit_and", "bit_or", "bit_xor") and value.type is Type.INTEGER:
-        return register(name, bare(value), kind.info)
+        return register(name, value, kind.info)
     if name == "sum":
         return _sum(value, register, site)
     if name == "avg" and not is_float:
         total = implicit(_sum(value, register, site), _NUMERIC, site)
         return bind_postgres_call("/", (total, register("count", bare(value), _INT8.info)), site)
     if name in _SPREADS and not is_float:
-        return register(f"exact {name}", bare(value), _NUMERIC.info, accumulator=partial(ExactVariance, *_SPREADS[name]))
+        return register(
+            f"exact {name}", bare(value), _NUMERIC.info, accumulator=partial(ExactVariance, *_SPREADS[name])
+        )
     is_known = name in ("avg", *_SPREADS, *REGRESSIONS, *ORDERED_SET_AGGREGATES)
     return register(name, bare(value), _FLOAT8.info) if is_known else None
 
@@ -103,6 +106,8 @@ def _string_agg(args: Arguments, register: Register, site: Site) -> Expression |
     value, separator = (implicit(each, kind, replace(site, name="string_agg")) for each in args)
     if isinstance(separator, Constant) and kind is _TEXT:
         return register(site.name, value, kind.info, separator=separator.value or "")
-    separator = Operation("coalesce", (separator, Constant("" if kind is _TEXT else b"", value.type)), value.type, False)
+    separator = Operation(
+        "coalesce", (separator, Constant("" if kind is _TEXT else b"", value.type)), value.type, False
+    )
     make = partial(Collector, join_bytes) if kind is _BYTEA else None
     return register(site.name, strict("pair", (value, separator), value.type, _pair), kind.info, accumulator=make)

@@ -15,7 +15,6 @@ from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.library import json_values, text
 from argosy.sql.functions.postgres import documents, strings
-from argosy.sql.planner.binding.calls import SPECIAL_FORMS
 from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, transaction_time
 from argosy.sql.planner.binding.coercion import strict
 from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call
@@ -93,7 +92,8 @@ def _pg_typeof(args: Arguments, site: Site) -> Expression | None:
 @form("pair")
 def _pair(args: Arguments, site: Site) -> Expression:
     """Bind the input of an aggregate of a value and a number."""
-    return SPECIAL_FORMS["pair"]((resolve_unknown(args[0]), implicit(args[1], named_type("float8"), site)), site.location)
+    value, number = resolve_unknown(args[0]), implicit(args[1], named_type("float8"), site)
+    return replace(strict("pair", (value, number), value.type, lambda *both: both), declared=value.declared)
 
 
 # -- JSON ----------------------------------------------------------------------------------------------------------
@@ -173,7 +173,9 @@ def _overlaps(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 4:
         return None
     ends = [
-        bind_postgres_call("+", (args[position - 1], each), site) if position % 2 and each.type is Type.INTERVAL else each
+        bind_postgres_call("+", (args[position - 1], each), site)
+        if position % 2 and each.type is Type.INTERVAL
+        else each
         for position, each in enumerate(args)
     ]
     return bind_overloaded(tuple(ends), replace(site, name="overlaps"))

@@ -1,13 +1,14 @@
 """The binder's entry point for PostgreSQL's dialect. Importing it registers all functions, operators and casts."""
 
 from argosy.sql.expression.nodes import Expression
-from argosy.sql.functions.postgres import mathematics
+from argosy.sql.functions.postgres import documents, expressions, fields, mathematics, strings, times
 from argosy.sql.parser import ast
 from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import calls as array_calls
 from argosy.sql.planner.arrays import quantified
 from argosy.sql.planner.binder import Binder
-from argosy.sql.planner.postgres import operators
+from argosy.sql.planner.postgres import forms, operators
+from argosy.sql.planner.postgres.aggregates import bind_aggregate
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import coerce_to_declared, unify
 from argosy.sql.planner.postgres.operators import comparable
@@ -18,7 +19,17 @@ from argosy.sql.planner.system import calls as system_calls
 from argosy.sql.planner.system import sets as system_sets
 from argosy.sql.planner.system.tables import system_scan
 
-__all__ = ["LIBRARIES", "Mode", "bind_call", "bind_cast", "coerce_to_declared", "comparable", "system_scan", "unify"]
+__all__ = [
+    "LIBRARIES",
+    "Mode",
+    "bind_aggregate",
+    "bind_call",
+    "bind_cast",
+    "coerce_to_declared",
+    "comparable",
+    "system_scan",
+    "unify",
+]
 
 # The modules that register something.
 LIBRARIES = (
@@ -29,7 +40,13 @@ LIBRARIES = (
     set_functions,
     system_calls,
     system_sets,
+    documents,
+    expressions,
+    fields,
     mathematics,
+    strings,
+    times,
+    forms,
     operators,
 )
 

@@ -1,10 +1,11 @@
 """Binding of aggregate calls."""
 
+from functools import partial
 from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import with_sort_keys
@@ -15,6 +16,7 @@ from argosy.sql.planner.binder import (
     cast,
 )
 from argosy.sql.planner.binding.coercion import assignment_cast, strict
+from argosy.sql.planner.binding.site import postgres_rules
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope
 
 
@@ -27,7 +29,7 @@ class AggregateBinder:
         self.aggregates: dict[plan.Aggregate, Field] = {}
 
     def bind(self, node: Any) -> Expression | None:
-        """Register an aggregate call and return its result field. Returns None for any other node."""
+        """Register an aggregate call and return its result. Returns None for any other node."""
         if isinstance(node, ast.Call) and node.name == "array_agg" and node.dialect is Dialect.POSTGRES:
             from argosy.sql.planner.arrays.aggregate import bind_array_agg
 
@@ -36,6 +38,8 @@ class AggregateBinder:
             return self.aggregates.setdefault(aggregate, result)
         if not isinstance(node, ast.Call) or node.name not in AGGREGATES:
             return None
+        if node.dialect is Dialect.POSTGRES and not any(isinstance(each, ast.Star) for each in node.arguments):
+            return self._bind_postgres(node)
         if len(node.arguments) != 1 + (node.name in STRING_AGGREGATES and len(node.arguments) > 1):
             if node.name in ("min", "max") and node.arguments:
                 return None  # With several arguments, these mean LEAST and GREATEST.
@@ -63,12 +67,33 @@ class AggregateBinder:
         separator = None
         if node.name in STRING_AGGREGATES:
             argument, separator = self._with_separator(cast(argument, Type.TEXT, node.location), rest, node.location)
+        return self._register(node, node.name, argument, TypeInfo(kind, True, declared), separator)
+
+    def _bind_postgres(self, node: ast.Call) -> Expression:
+        args = tuple(self._row_binder.bind(each) for each in node.arguments)
+        self._reject_outer(next(iter(args), None), node.location)
+        site = self._row_binder.binder.site(node.name, node.location)
+        bound: Expression = postgres_rules().bind_aggregate(args, partial(self._register, node), site)
+        return bound
+
+    def _register(
+        self,
+        node: ast.Call,
+        name: str,
+        argument: Expression,
+        result: TypeInfo,
+        separator: str | None = None,
+        accumulator: Any = None,
+    ) -> Field:
+        """Return the field for an aggregate of `argument` with the DISTINCT and the ORDER BY of `node`."""
         if node.order_by:
             keys = (self._row_binder.bind(each.expression) for each in node.order_by)
             argument = Operation("ordered", (argument, *keys), argument.type, True, with_sort_keys, strict=False)
         order = tuple((each.descending, each.nulls_first) for each in node.order_by)
-        aggregate = plan.Aggregate(node.name, argument, node.distinct, separator, order)
-        return self.aggregates.setdefault(aggregate, Field(node.name, kind, node.name != "count", declared=declared))
+        aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator)
+        return self.aggregates.setdefault(
+            aggregate, Field(name, result.type, name != "count", declared=result.declared)
+        )
 
     def _reject_outer(self, argument: Expression | None, location: int) -> None:
         if (

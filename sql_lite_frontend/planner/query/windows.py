@@ -61,7 +61,7 @@ class WindowPlanner:
             self._named[name] = self._resolve(window)
 
     def bind(self, node: Any) -> Expression | None:
-        """Register a window call and return its result field. Returns None for any other node."""
+        """Register a window call and return its result. Returns None for any other node."""
         if isinstance(node, ast.Call) and node.name in ARGUMENT_COUNTS:
             hint = f"write {node.name}(…) OVER (ORDER BY …)"
             raise SqlError("42809", f"window function {node.name} requires OVER", node.location, hint)
@@ -75,10 +75,18 @@ class WindowPlanner:
             plan.SortKey(self._input(key), each.descending, each.nulls_first)
             for key, each in zip(keys, window.order_by, strict=True)
         )
-        call, result = self._bind_call(node.call, self._bind_frame(window, keys))
+        frame = self._bind_frame(window, keys)
+        if node.call.name in ARGUMENT_COUNTS:
+            call, field = self._bind_call(node.call, frame)
+            calls = {call: field}
+            result: Expression = field
+        else:
+            calls, result = self._bind_aggregate(node.call, frame)
         self.allowed = True
-        self.results.append(self._windows.setdefault((partition, order), {}).setdefault(call, result))
-        return self.results[-1]
+        known = self._windows.setdefault((partition, order), {})
+        fields: dict[Expression, Field] = {each: known.setdefault(call, each) for call, each in calls.items()}
+        self.results += fields.values()
+        return nodes.substitute(result, fields.get)
 
     def attach(self, source: Any, rebind: Callable[[Expression], Expression]) -> Any:
         """Return `source` with the results of all calls. `rebind` rewrites each input over the fields of `source`."""
@@ -143,8 +151,6 @@ class WindowPlanner:
 
     def _bind_call(self, call: ast.Call, frame: plan.Frame) -> tuple[plan.WindowCall, Field]:
         name = call.name
-        if name not in ARGUMENT_COUNTS:
-            return self._bind_aggregate(call, frame)
         least, most = ARGUMENT_COUNTS[name]
         if not least <= len(call.arguments) <= most:
             raise SqlError("42883", f"wrong number of arguments for window function {name}", call.location)
@@ -170,16 +176,19 @@ class WindowPlanner:
                 *(self._integer(each, name, call.location) for each in values[1:]),
             ]
         typed = arguments[2] if arguments[0].type is Type.NULL and len(arguments) == 3 else arguments[0]
-        return plan.WindowCall(name, tuple(arguments), frame), Field(name, typed.type, True, declared=typed.declared)
+        return plan.WindowCall(name, tuple(arguments), frame), Field(
+            name, typed.type, True, declared="INT4" if site and name == "ntile" else typed.declared
+        )
 
-    def _bind_aggregate(self, call: ast.Call, frame: plan.Frame) -> tuple[plan.WindowCall, Field]:
+    def _bind_aggregate(self, call: ast.Call, frame: plan.Frame) -> tuple[dict[plan.WindowCall, Field], Expression]:
+        """Return the window calls that an aggregate needs, and its result as an expression over their fields."""
+
         def bind_argument(node: Any) -> Expression:
             value = self._bind_value(node)
             return self._input(value) if nodes.referenced_fields(value) or nodes.is_volatile(value) else value
 
         binder = AggregateBinder(ClauseBinder(self._context, Scope(), bind_argument), None)
-        if not isinstance(binder.bind(call), Field):
+        if (result := binder.bind(call)) is None:
             hint = "use an aggregate function, or one of " + ", ".join(ARGUMENT_COUNTS)
             raise SqlError("42809", f"{call.name[:60]} is not a window function", call.location, hint)
-        ((aggregate, result),) = binder.aggregates.items()
-        return plan.WindowCall(call.name, (), frame, aggregate), result
+        return {plan.WindowCall(call.name, (), frame, each): field for each, field in binder.aggregates.items()}, result

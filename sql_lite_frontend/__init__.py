@@ -44,6 +44,7 @@ Sub-packages
     copying      PostgreSQL's text and CSV formats for COPY
     statements   CREATE, ALTER, DROP and TRUNCATE for tables, indexes, views and sequences; SET, EXPLAIN and SHOW
     session      sessions, transaction control, savepoints and results
+    postgres     the sessions of PostgreSQL connections: prepared statements, portals, cursors, settings and COPY
     shell        the interactive shell, `argosy sql`, with import, export, COPY and dumps
 
 How tables and indexes are stored

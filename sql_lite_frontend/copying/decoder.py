@@ -34,14 +34,16 @@ class RowDecoder:
     """An incremental decoder, which takes the data in pieces that may end anywhere.
 
     `line` is the first line of the latest row or error, and `chars_read` counts the characters up to that row's end.
-    The rows are parameters for an INSERT into `columns`.
+    The rows are parameters for an INSERT into `columns`. `parsers` replace the standard conversions of their fields.
     """
 
-    def __init__(self, columns: Sequence[Column], options: CopyOptions) -> None:
+    def __init__(
+        self, columns: Sequence[Column], options: CopyOptions, parsers: Sequence[Callable[[str], Any]] = ()
+    ) -> None:
         self._columns = columns
         self._options = options
         self._names = [each.name for each in columns]
-        self._parsers = list(map(_value_parser, columns))
+        self._parsers = parsers or list(map(_value_parser, columns))
         self._force_null = selected_columns(self._names, options.force_null)
         self._force_not_null = selected_columns(self._names, options.force_not_null)
         self.line = self.chars_read = self._lines_read = self._size = 0

@@ -14,7 +14,8 @@ TEXT_ESCAPES = {"\\": "\\\\", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r"
 class RowWriter:
     """A formatter of rows as the lines of a file."""
 
-    def __init__(self, names: Sequence[str], options: CopyOptions) -> None:
+    def __init__(self, names: Sequence[str], options: CopyOptions, refuses_ambiguity: bool = True) -> None:
+        self._refuses_ambiguity = refuses_ambiguity
         self._names = names
         self._options = options
         self._force_quote = selected_columns(names, options.force_quote)
@@ -28,7 +29,7 @@ class RowWriter:
         return self._options.delimiter.join(self._field(each, False) for each in self._names) + "\n"
 
     def line(self, row: Sequence[Any]) -> str:
-        """Return the line of a row. Raises 22P04 if a value would be read back as NULL."""
+        """Return the line of a row. With `refuses_ambiguity`, raises 22P04 for a value that would be read as NULL."""
         return self._options.delimiter.join(map(self._field, row, self._force_quote)) + "\n"
 
     def _field(self, value: Any, force_quote: bool) -> str:
@@ -42,7 +43,7 @@ class RowWriter:
             is_quoted = force_quote or text in (options.null, END_OF_DATA) or self._needs_quotes(text)
             return options.quote + text.translate(self._escapes) + options.quote if is_quoted else text
         text = text.translate(self._escapes)
-        if text == options.null:
+        if text == options.null and self._refuses_ambiguity:
             message = f"the value {text[:40]!r} would be read back as NULL"
             raise SqlError("22P04", message, hint="use another NULL, or FORMAT csv")
         return text

@@ -1,0 +1,15 @@
+"""What a PostgreSQL backend does above the protocol. Nothing here performs I/O.
+
+session.py       `PostgresSession`, the entry point for the protocol's messages
+engine.py        the caches that the sessions of one user share
+transactions.py  transaction blocks, the failed state, interruption and retries
+statements.py    prepared statements, whose types are known before any value exists
+portals.py       portals, and the bounded tables of named objects
+cursors.py       a position in a result, FETCH and MOVE
+commands.py      the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
+copying.py       COPY FROM STDIN and COPY TO STDOUT
+state.py         the session's side of settings, notices and SQL functions
+advisory.py      advisory locks
+errors.py        PostgreSQL's wording and codes of errors
+settings/        the table of settings, and the text formats that they select
+"""

@@ -1,0 +1,360 @@
+"""The description and the start of every kind of statement, and the execution of those that concern the session."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.types import pg_type_of
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser import ast
+from argosy.sql.parser.utility import postgres_ast as pg
+from argosy.sql.postgres.copying import CopyIn, start_copy_out
+from argosy.sql.postgres.cursors import Cursor, start_fetch
+from argosy.sql.postgres.errors import in_failed_transaction
+from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
+from argosy.sql.postgres.settings.definitions import display_name
+from argosy.sql.postgres.state import PostgresState
+from argosy.sql.postgres.statements import (
+    TEXT,
+    UNKNOWN,
+    Prepared,
+    cached_statement,
+    describe_plan,
+    planned_part,
+    require_parameter_types,
+)
+from argosy.sql.postgres.transactions import Transactions
+from argosy.sql.session.planned import current_schema
+from argosy.sql.session.result import Result
+
+EXPLAIN_COLUMNS = ("QUERY PLAN",)
+SHOW_ALL_COLUMNS = ("name", "setting", "description")
+_SAVEPOINT_COMMANDS = {
+    ast.Savepoint: "SAVEPOINT",
+    ast.Release: "RELEASE SAVEPOINT",
+    ast.RollbackTo: "ROLLBACK TO SAVEPOINT",
+}
+
+
+class Commands:
+    """The statements of one session. Each handler gets the portal and the statement, and returns its rows, if any."""
+
+    def __init__(self, transactions: Transactions, state: PostgresState, objects: NamedObjects) -> None:
+        self._transactions, self._state, self._objects = transactions, state, objects
+        self._engine = transactions.engine
+        self._is_alone = False  # whether the statement that is starting is its whole transaction
+
+    def check_allowed(self, statement: Any) -> None:
+        """Raise 25P02 if the transaction has failed, unless the statement can end that state."""
+        if self._transactions.in_error and statement is not None:
+            ends = isinstance(statement, ast.TransactionStmt) and statement.action != "begin"
+            if not ends and not isinstance(statement, ast.RollbackTo):
+                raise in_failed_transaction()
+
+    def describe(self, prepared: Prepared) -> Coro[None]:
+        """Fill in the types of a statement's parameters and result. Raises SqlError."""
+        statement = prepared.parsed.statement
+        self.check_allowed(statement)
+        if isinstance(statement, pg.Refused):
+            raise statement.error.with_traceback(None)
+        if planned_part(statement) is not None:
+            yield from self._transactions.within(partial(describe_plan, prepared, self._engine))
+        require_parameter_types(prepared)
+        prepared.is_described = not isinstance(statement, pg.Fetch | pg.Execute)
+        if prepared.columns is None:
+            prepared.columns, prepared.column_types = self.columns_of(statement)
+
+    def columns_of(self, statement: Any) -> tuple[tuple[str, ...] | None, tuple[TypeInfo, ...]]:
+        """Return the columns of a statement that has no plan of its own, and their types."""
+        source: Portal | Prepared | None = None
+        match statement:
+            case ast.Explain():
+                return EXPLAIN_COLUMNS, (TEXT,)
+            case ast.ShowSetting(name):
+                columns = SHOW_ALL_COLUMNS if name == "all" else (display_name(name.lower()),)
+                return columns, (TEXT,) * len(columns)
+            case pg.Fetch(name, move=False):
+                source = self._objects.portals.by_name.get(name)
+            case pg.Execute(name):
+                source = self._objects.statements.by_name.get(name)
+        return (None, ()) if source is None else (source.columns, source.column_types)
+
+    def start(self, portal: Portal, last: bool) -> Coro[None]:
+        """Execute a portal's statement up to its first rows. Unless it is the `last`, it opens a transaction."""
+        transactions, statement = self._transactions, portal.prepared.parsed.statement
+        self._is_alone = last and transactions.state is None
+        if not last and not _runs_outside_blocks(statement):
+            transactions.open()
+        portal.epoch = self._objects.epoch
+        self._objects.on_undo(portal.reset)
+        handler = _HANDLERS.get(type(statement))
+        if handler is None:
+            result = yield from self._run_in_engine(portal, portal.prepared, portal.values)
+        else:
+            result = yield from handler(self, portal, statement)
+        portal.cursor = Cursor(result or Result(()), self._engine.workspace)
+        if self._state.notices:
+            self._state.drop_unwanted_notices(transactions.state)
+
+    def _run_in_engine(self, portal: Portal, prepared: Prepared, values: tuple[Any, ...]) -> Coro[Result]:
+        parsed, objects = prepared.parsed, self._objects
+        is_query, locks_version = isinstance(parsed.statement, ast.Query), self._state.locks.version
+        if len(objects.portals.by_name) > 1 or portal is not objects.portals.by_name.get(""):
+            # A portal must not see the writes that follow its start.
+            yield from objects.detach_portals(ATTACHED_PORTALS_MAX - 1 if is_query else 0)
+        is_explain = isinstance(parsed.statement, ast.Explain)
+        check = prepared.check_columns if prepared.is_described and not is_explain else None
+        result = yield from self._transactions.run(parsed, values, check)
+        if self._state.locks.version != locks_version:
+            objects.forget_mark()
+        if result.columns or is_query:
+            portal.columns, portal.column_types = EXPLAIN_COLUMNS if is_explain else result.columns, result.column_types
+        portal.count = result.count
+        return result
+
+    # -- Transactions ------------------------------------------------------------------------------------------------
+
+    def commit(self) -> Coro[None]:
+        """Commit the open transaction."""
+        yield from self._objects.prepare_commit()
+        yield from self._transactions.commit()
+        self._objects.end_transaction(committed=True)
+
+    def _control_transaction(self, portal: Portal, statement: ast.TransactionStmt) -> Coro[None]:
+        transactions, state, read_only = self._transactions, self._transactions.state, statement.read_only
+        if statement.action != "begin":
+            if statement.chain:
+                self._require_block(f"{statement.action.upper()} AND CHAIN", transactions.explicit)
+                read_only = state is not None and state.read_only
+            yield from self._end_transaction(portal, statement.action == "commit")
+        elif transactions.explicit:
+            self._state.warn("there is already a transaction in progress", "25001")
+        if statement.action == "begin" or statement.chain:
+            transactions.open()
+            transactions.explicit = True
+            transactions.set_access_mode(read_only)
+
+    def _end_transaction(self, portal: Portal, commit: bool) -> Coro[None]:
+        transactions = self._transactions
+        if not transactions.explicit:
+            self._state.warn("there is no transaction in progress", "25P01")
+        if not commit or transactions.in_error:
+            portal.command = "ROLLBACK"
+            transactions.rollback()
+            self._objects.end_transaction(committed=False)
+        elif transactions.state is not None:
+            yield from self.commit()
+        if transactions.needs_clean_up:
+            yield from transactions.clean_up()
+
+    def _use_savepoint(self, _: Portal, statement: ast.Savepoint | ast.Release | ast.RollbackTo) -> Coro[None]:
+        transactions = self._transactions
+        self._require_block(_SAVEPOINT_COMMANDS[type(statement)], transactions.explicit)
+        yield from transactions.use_savepoint(statement)
+        self._objects.end_savepoints(transactions.savepoint_count, isinstance(statement, ast.RollbackTo))
+
+    def _set_transaction(self, _: Portal, statement: ast.SetTransaction) -> Coro[None]:
+        yield from ()
+        if self._is_alone:
+            self._state.warn("SET TRANSACTION can only be used in transaction blocks", "25P01")
+        self._transactions.set_access_mode(statement.read_only)
+
+    def _set_constraints(self, portal: Portal, _: ast.SetConstraints) -> Coro[None]:
+        if self._is_alone:
+            self._state.warn("SET CONSTRAINTS can only be used in transaction blocks", "25P01")
+            self._transactions.open()
+        yield from self._transactions.run(portal.prepared.parsed, ())
+
+    def _require_block(self, command: str, is_in_block: bool) -> None:
+        if not is_in_block:
+            raise SqlError("25P01", f"{command} can only be used in transaction blocks")
+
+    def _refuse_block(self, command: str) -> None:
+        if self._transactions.state is not None:
+            raise SqlError("25001", f"{command} cannot run inside a transaction block")
+
+    # -- Settings ----------------------------------------------------------------------------------------------------
+
+    def _set(self, _: Portal, statement: ast.Set) -> Coro[None]:
+        yield from ()
+        if statement.local and self._is_alone:
+            self._state.warn("SET LOCAL can only be used in transaction blocks", "25P01")
+        self._state.set_config(statement.name, statement.value, statement.local, self._transactions.state)
+
+    def _reset(self, _: Portal, statement: ast.Reset) -> Coro[None]:
+        yield from ()
+        if statement.name:
+            self._state.set_config(statement.name, None, False, self._transactions.state)
+        else:
+            self._state.reset_all(self._transactions.state)
+
+    def _show(self, portal: Portal, statement: ast.ShowSetting) -> Coro[Result]:
+        yield from ()
+        state, rows = self._transactions.state, list[tuple[Any, ...]]()
+        if statement.name == "all":
+            rows += [(name, value, "") for name, value, _ in self._state.listing(state)]
+        else:
+            rows.append((self._state.current_setting(statement.name, False, state),))
+        portal.columns, portal.column_types = self.columns_of(statement)
+        return Result((), first_batch=rows)
+
+    # -- Prepared statements -----------------------------------------------------------------------------------------
+
+    def _prepare(self, portal: Portal, statement: pg.Prepare) -> Coro[None]:
+        types = [pg_type_of(each).info for each in statement.types]
+        types += [UNKNOWN] * (statement.parameter_count - len(types))
+        prepared = Prepared(
+            cached_statement(portal.prepared.parsed.text, statement.statement, types), statement.tag, None
+        )
+        prepared.from_sql = True
+        yield from self.describe(prepared)
+        self._objects.add_statement(statement.name, prepared)
+
+    def _execute(self, portal: Portal, statement: pg.Execute) -> Coro[Result | None]:
+        prepared = self._objects.statement(statement.name)
+        types, values = prepared.parameter_types, tuple[Any, ...]()
+        if type(prepared.parsed.statement) in _HANDLERS or prepared.is_empty:
+            raise SqlError("0A000", f"EXECUTE of {prepared.tag or 'an empty statement'} is not supported")
+        if len(types) != len(statement.arguments):
+            error = SqlError("42601", f'wrong number of parameters for prepared statement "{statement.name}"')
+            raise error.for_postgres(detail=f"Expected {len(types)} parameters but got {len(statement.arguments)}.")
+        if types:
+            casts = [
+                ast.SelectItem(ast.Cast(each, kind.type, declared=kind.declared, dialect=Dialect.POSTGRES), "value")
+                for each, kind in zip(statement.arguments, types, strict=True)
+            ]
+            # The types are part of the text, because the same name can later stand for another statement.
+            text = f"{portal.prepared.parsed.text} -- {prepared.parameter_oids}"
+            query = cached_statement(
+                text, ast.Select(tuple(casts), None, dialect=Dialect.POSTGRES), portal.prepared.parameter_types
+            )
+            result = yield from self._transactions.run(query, portal.values)
+            (values,) = result.next_nowait() or ()
+        portal.command = prepared.tag
+        try:
+            return (yield from self._run_in_engine(portal, prepared, values))
+        except SqlError as error:
+            error.offset = None  # It refers to the text of PREPARE.
+            raise
+
+    def _deallocate(self, _: Portal, statement: pg.Deallocate) -> Coro[None]:
+        yield from ()
+        statements = self._objects.statements
+        if statement.name:
+            self._objects.statement(statement.name)
+        for name in [statement.name] if statement.name else [name for name, _ in statements if name]:
+            statements.remove(name)
+
+    # -- Cursors -----------------------------------------------------------------------------------------------------
+
+    def _declare(self, portal: Portal, statement: pg.DeclareCursor) -> Coro[None]:
+        self._require_block("DECLARE CURSOR", statement.hold or not self._is_alone)
+        self._transactions.open()
+        prepared = Prepared(replace(portal.prepared.parsed, statement=statement.query), "SELECT", None, from_sql=True)
+        cursor = Portal(prepared, portal.values)
+        cursor.savepoints, cursor.epoch = self._transactions.savepoint_count, self._objects.epoch
+        cursor.holds, cursor.binary = statement.hold, statement.binary
+        result = yield from self._run_in_engine(cursor, prepared, portal.values)
+        cursor.cursor = Cursor(result, self._engine.workspace, scroll=statement.scroll is not False)
+        self._objects.add_portal(statement.name, cursor)
+
+    def _fetch(self, portal: Portal, statement: pg.Fetch) -> Coro[Result | None]:
+        source = self._objects.portal(statement.name, "cursor")
+        if source.cursor is None and planned_part(source.prepared.parsed.statement) is source.prepared.parsed.statement:
+            yield from self.start(source, last=False)
+        if source.cursor is None or source.columns is None:
+            raise SqlError("55000", f'portal "{statement.name}" cannot be run')
+        self._objects.note_read(source)
+        operator = yield from start_fetch(source.cursor, statement)
+        if not statement.move:
+            portal.columns, portal.column_types, portal.binary = source.columns, source.column_types, source.binary
+            return Result((), first_batch=(yield from operator.next()), source=None if operator.exhausted else operator)
+        portal.count = 0
+        while not operator.exhausted:
+            portal.count += len((yield from operator.next()) or ())
+        return None
+
+    def _close(self, _: Portal, statement: pg.CloseCursor) -> Coro[None]:
+        yield from ()
+        portals = self._objects.portals
+        if statement.name:
+            self._objects.portal(statement.name, "cursor")
+        for name in [statement.name] if statement.name else [name for name, _ in portals if name]:
+            portals.remove(name)
+
+    # -- Others ------------------------------------------------------------------------------------------------------
+
+    def _discard(self, portal: Portal, statement: pg.Discard) -> Coro[None]:
+        state = self._state
+        if statement.target == "all":
+            self._refuse_block("DISCARD ALL")
+            state.reset_all(None)
+            yield from self._close(portal, pg.CloseCursor(""))
+            yield from self._deallocate(portal, pg.Deallocate(""))
+            yield from state.locks.unlock_all()
+        if statement.target in ("all", "sequences"):
+            state.current_values, state.last_value = {}, None
+
+    def _copy(self, portal: Portal, statement: pg.Copy) -> Coro[Result | None]:
+        self._transactions.open()
+        style, text = self._state.text_style(self._transactions.state), portal.prepared.parsed.text
+        if statement.is_from or not isinstance(statement.query, ast.Query | None):
+            yield from self._objects.detach_portals()
+        if not statement.is_from:
+            portal.copy, result = yield from start_copy_out(statement, text, style, self._transactions)
+            return result
+        self._objects.forget_mark()
+        portal.copy = copy = CopyIn(statement, text, style, self._transactions, self._is_alone)
+        yield from copy.start()
+        return None
+
+    def _check_tables(self, portal: Portal, statement: pg.NoEffect) -> Coro[None]:
+        if statement.in_transaction:
+            self._require_block(portal.command, not self._is_alone)
+        elif statement.in_transaction is False:
+            self._refuse_block(portal.command)
+
+        def require_tables(state: TransactionState) -> Coro[None]:
+            schema = yield from current_schema(self._engine, state)
+            for each in statement.tables:
+                if each.schema in ("", "public") and not (yield from schema.kind_of(state.transaction, each.name)):
+                    raise SqlError("42P01", f'relation "{each.name}" does not exist')
+
+        if statement.tables:
+            yield from self._transactions.within(require_tables)
+
+    def _refuse(self, _: Portal, statement: pg.Refused) -> Coro[None]:
+        yield from ()
+        raise statement.error.with_traceback(None)
+
+
+def _runs_outside_blocks(statement: Any) -> bool:
+    if isinstance(statement, pg.NoEffect):
+        return statement.in_transaction is False
+    return isinstance(statement, pg.Discard) and statement.target == "all"
+
+
+_HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Any]]] = {
+    ast.TransactionStmt: Commands._control_transaction,
+    **dict.fromkeys(_SAVEPOINT_COMMANDS, Commands._use_savepoint),
+    ast.SetTransaction: Commands._set_transaction,
+    ast.SetConstraints: Commands._set_constraints,
+    ast.Set: Commands._set,
+    ast.Reset: Commands._reset,
+    ast.ShowSetting: Commands._show,
+    pg.Prepare: Commands._prepare,
+    pg.Execute: Commands._execute,
+    pg.Deallocate: Commands._deallocate,
+    pg.DeclareCursor: Commands._declare,
+    pg.Fetch: Commands._fetch,
+    pg.CloseCursor: Commands._close,
+    pg.Discard: Commands._discard,
+    pg.Copy: Commands._copy,
+    pg.NoEffect: Commands._check_tables,
+    pg.Refused: Commands._refuse,
+}

@@ -1,0 +1,27 @@
+"""The SQL engine of PostgreSQL connections."""
+
+from argosy.ranges.routing.router import Router
+from argosy.sql.base.cache import StatementCache
+from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
+from argosy.sql.parser.postgres.script import PostgresStatement, parse_script
+from argosy.sql.session.session import SqlEngine
+
+
+class PostgresEngine(SqlEngine):
+    """An engine for the sessions of one user.
+
+    Users must not share one. It holds reserved values of sequences, leases and work for later, all of which are
+    obtained with the rights of the session that happens to need them first.
+    """
+
+    def __init__(self, router: Router) -> None:
+        super().__init__(router)
+        self._scripts = StatementCache()
+
+    def parse_script(self, text: str) -> list[PostgresStatement]:
+        """Parse any number of statements, or return them from the cache. Raises SqlError."""
+        script: list[PostgresStatement] | None = self._scripts.get(text)
+        if script is None:
+            script = parse_script(text)
+            self._scripts.add(text, script, text, STATEMENT_CACHE_SIZE)
+        return script

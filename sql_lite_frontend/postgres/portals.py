@@ -1,0 +1,202 @@
+"""Portals, and the tables in which a session keeps them and its prepared statements."""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.spill.workspace import estimate_row_bytes
+from argosy.sql.postgres.cursors import Cursor
+from argosy.sql.postgres.statements import Prepared
+
+if TYPE_CHECKING:
+    from argosy.sql.postgres.copying import CopyIn, CopyOut
+
+T = TypeVar("T")
+PREPARED_MAX, PREPARED_BYTES_MAX = 10_000, 8 << 20  # per session; the size is that of their texts
+PORTALS_MAX, PORTAL_BYTES_MAX = 256, 32 << 20  # per session; the size is that of their texts and parameters
+ATTACHED_PORTALS_MAX = 4  # Each may hold the memory of its sorts and joins, so further ones move to temporary files.
+COUNTED_TAGS = {"INSERT": "INSERT 0"} | {each: each for each in ("SELECT", "UPDATE", "DELETE", "FETCH", "MOVE", "COPY")}
+
+
+class Portal:
+    """One execution of a statement.
+
+    `cursor` is None until it starts. `count` is the number of rows that it wrote or skipped, or -1. A portal that
+    `holds` outlasts its transaction if that commits, and is then `is_kept`. `savepoints` counts those that it was
+    created under, and `epoch` is that of its `NamedObjects` when it started. `formats` is for the protocol.
+    """
+
+    def __init__(self, prepared: Prepared, values: tuple[Any, ...] = ()) -> None:
+        self.prepared, self.values = prepared, values
+        self.columns, self.column_types = prepared.columns, prepared.column_types
+        self.command = prepared.tag
+        self.cursor: Cursor | None = None
+        self.copy: CopyIn | CopyOut | None = None
+        self.count = -1
+        self.savepoints = self.epoch = 0
+        self.binary = self.holds = self.is_kept = False
+        self.formats: Any = None
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is no statement to execute."""
+        return self.prepared.is_empty
+
+    @property
+    def done(self) -> bool:
+        """Whether the statement has run and all its rows were returned."""
+        return self.cursor is not None and self.cursor.at_end
+
+    def reset(self) -> None:
+        """Return to the state before the start."""
+        self.cursor, self.copy, self.count, self.command = None, None, -1, self.prepared.tag
+
+    def tag(self, rows_sent: int) -> str:
+        """Return the command tag, given the number of rows that the client got for its last request."""
+        if self.count >= 0 and self.command.startswith("CREATE"):
+            return f"SELECT {self.count}"
+        counted = COUNTED_TAGS.get(self.command)
+        return self.command if counted is None else f"{counted} {rows_sent if self.count < 0 else self.count}"
+
+
+class Namespace(Generic[T]):
+    """Objects by name, with limits on their number and total size. `on_change` gets a function that undoes a change."""
+
+    def __init__(
+        self, kind: str, count_max: int, bytes_max: int, on_change: Callable[[Callable[[], None]], None]
+    ) -> None:
+        self._kind, self._count_max, self._bytes_max, self._on_change = kind, count_max, bytes_max, on_change
+        self.by_name: dict[str, T] = {}
+        self._sizes: dict[str, int] = {}
+        self._bytes = 0
+
+    def __iter__(self) -> Iterator[tuple[str, T]]:
+        return iter(list(self.by_name.items()))
+
+    def put(self, name: str, value: T, size: int) -> None:
+        """Add or replace an object. Raises 54000 at a limit, which does not count the unnamed object."""
+        size = size + len(name) if name else 0
+        if name and (
+            len(self.by_name) - ("" in self.by_name) >= self._count_max or self._bytes + size > self._bytes_max
+        ):
+            limits = f"{self._count_max} {self._kind}s, of {self._bytes_max >> 20} MiB in all"
+            raise SqlError(
+                "54000", f"a session can have at most {limits}", hint="close those that are no longer needed"
+            )
+        self._on_change(partial(self._set, name, self.by_name.get(name), self._sizes.get(name, 0)))
+        self._set(name, value, size)
+
+    def remove(self, name: str) -> None:
+        """Remove an object, if it exists."""
+        if name in self.by_name:
+            self._on_change(partial(self._set, name, self.by_name[name], self._sizes[name]))
+            self._set(name, None, 0)
+
+    def _set(self, name: str, value: T | None, size: int) -> None:
+        self._bytes += size - self._sizes.pop(name, 0)
+        self.by_name.pop(name, None)
+        if value is not None:
+            self.by_name[name], self._sizes[name] = value, size
+
+
+class NamedObjects:
+    """The prepared statements and portals of a session.
+
+    `_undo` reverts the changes since `mark`, which starts a new `epoch`. It is None if they cannot be reverted.
+    """
+
+    def __init__(self) -> None:
+        self.statements = Namespace[Prepared]("prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, self.on_undo)
+        self.portals = Namespace[Portal]("portal", PORTALS_MAX, PORTAL_BYTES_MAX, self.on_undo)
+        self.epoch = 0
+        self._undo: list[Callable[[], None]] | None = None
+
+    def statement(self, name: str) -> Prepared:
+        """Return a prepared statement. Raises 26000."""
+        prepared = self.statements.by_name.get(name)
+        if prepared is None:
+            subject = f'prepared statement "{name[:80]}"' if name else "unnamed prepared statement"
+            raise SqlError("26000", f"{subject} does not exist")
+        return prepared
+
+    def add_statement(self, name: str, prepared: Prepared) -> None:
+        """Add a prepared statement, or replace the unnamed one. Raises 42P05 or 54000."""
+        if name and name in self.statements.by_name:
+            raise SqlError("42P05", f'prepared statement "{name[:80]}" already exists')
+        self.statements.put(name, prepared, len(prepared.parsed.text) + 8 * len(prepared.parameter_types))
+
+    def portal(self, name: str, kind: str = "portal") -> Portal:
+        """Return a portal or a cursor. Raises 34000."""
+        portal = self.portals.by_name.get(name)
+        if portal is None:
+            raise SqlError("34000", f'{kind} "{name[:80]}" does not exist')
+        return portal
+
+    def add_portal(self, name: str, portal: Portal) -> None:
+        """Add a portal, or replace the unnamed one. Raises 42P03 or 54000."""
+        if name and name in self.portals.by_name:
+            raise SqlError("42P03", f'cursor "{name[:80]}" already exists')
+        self.portals.put(
+            name, portal, len(portal.prepared.parsed.text) + estimate_row_bytes(portal.values) if name else 0
+        )
+
+    # -- Portals and their transaction -------------------------------------------------------------------------------
+
+    def detach_portals(self, keep: int = 0) -> Coro[None]:
+        """Compute the remaining rows of all but the newest `keep` portals that still read from the transaction."""
+        cursors = [each.cursor for _, each in self.portals if each.cursor is not None and each.cursor.is_attached]
+        for cursor in cursors[: max(len(cursors) - keep, 0)]:
+            yield from cursor.detach()
+
+    def prepare_commit(self) -> Coro[None]:
+        """Compute the rows of the portals that outlast the commit."""
+        for _, portal in self.portals:
+            if portal.holds and portal.cursor is not None:
+                yield from portal.cursor.detach(defer_errors=False)
+
+    def end_transaction(self, committed: bool) -> None:
+        """Close the portals of the transaction that has ended."""
+        for name, portal in self.portals:
+            if portal.is_kept or (portal.holds and committed):
+                portal.is_kept, portal.savepoints = True, 0
+            else:
+                self.portals.remove(name)
+
+    def end_savepoints(self, remaining: int, rolled_back: bool) -> None:
+        """Adjust the portals to RELEASE, or to ROLLBACK TO, which closes those that followed its savepoint."""
+        for name, portal in self.portals:
+            if rolled_back and portal.savepoints >= remaining:
+                self.portals.remove(name)
+            portal.savepoints = min(portal.savepoints, remaining)
+
+    # -- Undoing -----------------------------------------------------------------------------------------------------
+
+    def mark(self) -> None:
+        """Make the present state the one that `rewind` restores."""
+        self.epoch, self._undo = self.epoch + 1, []
+
+    def forget_mark(self) -> None:
+        """Give up the mark, because something cannot be undone or need not be."""
+        self._undo = None
+
+    @property
+    def has_mark(self) -> bool:
+        """Whether `rewind` is possible."""
+        return self._undo is not None
+
+    def on_undo(self, action: Callable[[], None]) -> None:
+        """Let `rewind` call `action`."""
+        if self._undo is not None:
+            self._undo.append(action)
+
+    def note_read(self, portal: Portal) -> None:
+        """Note that a portal is about to move. That can be undone only if it started after the mark."""
+        if portal.epoch != self.epoch:
+            self._undo = None
+
+    def rewind(self) -> None:
+        """Restore the state at the mark."""
+        while self._undo:
+            self._undo.pop()()

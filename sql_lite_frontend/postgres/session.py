@@ -1,0 +1,313 @@
+"""A PostgreSQL session: the operations behind the messages of the simple and the extended protocol."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import tzinfo
+from typing import Any, TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.text import Decoder, Encoder, text_decoder
+from argosy.sql.base.postgres.types import type_of_oid
+from argosy.sql.base.system.backend import Backend
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.parser.postgres.script import PostgresStatement
+from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
+from argosy.sql.postgres.commands import Commands
+from argosy.sql.postgres.copying import CopyIn
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.errors import client_error
+from argosy.sql.postgres.portals import NamedObjects, Portal
+from argosy.sql.postgres.settings.definitions import REPORTED, display_name, seconds_of
+from argosy.sql.postgres.settings.formats import TextStyle
+from argosy.sql.postgres.state import PostgresState
+from argosy.sql.postgres.statements import Prepared, undescribed
+from argosy.sql.postgres.transactions import Start, Transactions
+
+T = TypeVar("T")
+MARKED_SAVEPOINTS_MAX = 16  # A mark copies the savepoints, so beyond this number the previous mark stays.
+
+
+class PostgresSession:
+    """The state of one connection. Its methods and coroutines raise SqlError, with PostgreSQL's wording.
+
+    1. After every error that it reports, and after closing a coroutine, the caller calls `fail`.
+    2. The caller sends and clears `notices`, and runs the timers of `statement_timeout` and `idle_timeout`.
+    3. A statement that is its whole transaction is retried here. For a longer transaction whose results are all still
+       unsent, the caller repeats the messages since `mark` if `retry` says so.
+    """
+
+    def __init__(
+        self,
+        engine: PostgresEngine,
+        user: str,
+        database: str,
+        backend_pid: int,
+        options: Mapping[str, str],
+        backend: Backend | None = None,
+    ) -> None:
+        """Apply the `options` of the startup packet. `backend` has the user's rights, by default an admin's."""
+        backend = backend or Backend()
+        self._engine, self._objects = engine, NamedObjects()
+        self._state = state = PostgresState(engine, user, backend.is_admin, options)
+        state.backend = replace(
+            backend,
+            user=user,
+            database=database,
+            process_id=backend_pid,
+            settings=self._setting_rows,
+            prepared=self._prepared_rows,
+            cursors=self._cursor_rows,
+        )
+        self._transactions = Transactions(engine, state)
+        self._commands = Commands(self._transactions, state, self._objects)
+        self.notices = state.notices
+        self._start: Start | None = None
+        self._reported: dict[str, str] = {}
+        self._reported_from: object = None
+        self._style, self._style_from = state.text_style(None), self._settings_in_effect()
+
+    # -- Statements and portals --------------------------------------------------------------------------------------
+
+    def parse(self, text: str) -> list[PostgresStatement]:
+        """Return the statements of a Query. Like any Query, this ends the unnamed statement and portal."""
+        self._objects.statements.remove("")
+        self._objects.portals.remove("")
+        return self._parse(text)
+
+    def _parse(self, text: str) -> list[PostgresStatement]:
+        try:
+            return self._engine.parse_script(text)
+        except SqlError as error:
+            raise client_error(error, 0) from None
+
+    def open(self, statement: PostgresStatement) -> Portal:
+        """Return a portal for a statement of a Query. Its columns are known after the first `execute`."""
+        if statement.parameter_count and not isinstance(statement.statement, Refused):
+            raise SqlError("42P02", f"there is no parameter ${statement.parameter_count}")
+        return Portal(undescribed(statement))
+
+    def prepare(self, name: str, text: str, type_oids: Sequence[int] = ()) -> Coro[Prepared]:
+        """Parse and plan a statement. The type of a parameter is inferred if its OID is 0 or missing."""
+        self._transactions.start_statement()
+        if not name:
+            self._objects.statements.remove("")
+        script = self._parse(text)
+        if len(script) > 1:
+            raise SqlError("42601", "cannot insert multiple commands into a prepared statement")
+        prepared = undescribed(script[0] if script else None, list(map(type_of_oid, type_oids)))
+        yield from self._for_client(self._commands.describe(prepared), prepared.offset)
+        self._objects.add_statement(name, prepared)
+        return prepared
+
+    def statement(self, name: str) -> Prepared:
+        """Return a prepared statement."""
+        return self._objects.statement(name)
+
+    def close_statement(self, name: str) -> None:
+        """Remove a prepared statement, if it exists."""
+        self._objects.statements.remove(name)
+
+    def bind(self, name: str, prepared: Prepared, values: tuple[Any, ...]) -> Portal:
+        """Create a portal. Each value is None or has the type of its parameter."""
+        self._commands.check_allowed(prepared.parsed.statement)
+        portal = Portal(prepared, values)
+        portal.savepoints = self._transactions.savepoint_count
+        if not prepared.is_described:
+            portal.columns, portal.column_types = self._commands.columns_of(prepared.parsed.statement)
+        self._objects.add_portal(name, portal)
+        return portal
+
+    def portal(self, name: str) -> Portal:
+        """Return a portal or a cursor."""
+        return self._objects.portal(name)
+
+    def close_portal(self, name: str) -> None:
+        """Remove a portal, if it exists."""
+        self._objects.portals.remove(name)
+
+    def execute(self, portal: Portal, limit: int = 0, last: bool = False) -> Coro[Rows]:
+        """Start or continue a portal, and return one batch of at most `limit` rows, unless that is 0.
+
+        Repeat this until the portal is `done`. `last` means that a Sync or the end of the Query follows.
+        """
+        try:
+            self._commands.check_allowed(portal.prepared.parsed.statement)
+            if portal.cursor is None:
+                self._transactions.start_statement()
+                yield from self._commands.start(portal, last)
+                assert portal.cursor is not None, "a portal that has started has a cursor"
+                return portal.cursor.read_nowait(limit or FETCH_ALL)
+            self._objects.note_read(portal)
+            rows = yield from portal.cursor.read(limit or FETCH_ALL)
+            yield from self._engine.workspace.pace(len(rows))
+        except SqlError as error:
+            raise client_error(error, portal.prepared.offset, self._transactions.committing) from None
+        return rows
+
+    def copy_data(self, portal: Portal, data: bytes) -> Coro[None]:
+        """Take a piece of the data of a COPY FROM."""
+        assert isinstance(portal.copy, CopyIn), "the portal is a COPY FROM"
+        return self._for_client(portal.copy.feed(data))
+
+    def copy_done(self, portal: Portal) -> Coro[None]:
+        """Finish a COPY FROM."""
+        assert isinstance(portal.copy, CopyIn), "the portal is a COPY FROM"
+        yield from self._for_client(portal.copy.finish())
+        portal.count = portal.copy.count
+
+    def _for_client(self, coroutine: Coro[T], offset: int | None = None) -> Coro[T]:
+        try:
+            return (yield from coroutine)
+        except SqlError as error:
+            raise client_error(error, offset, self._transactions.committing) from None
+
+    # -- Transactions ------------------------------------------------------------------------------------------------
+
+    @property
+    def status(self) -> str:
+        """The status for ReadyForQuery: `T` in a transaction block, `E` in one that has failed, and otherwise `I`."""
+        transactions = self._transactions
+        return "E" if transactions.in_error else "T" if transactions.explicit else "I"
+
+    @property
+    def needs_sync(self) -> bool:
+        """Whether `sync` has anything to do."""
+        transactions = self._transactions
+        if transactions.explicit:
+            return False
+        return transactions.state is not None or bool(self._objects.portals.by_name) or transactions.needs_clean_up
+
+    def sync(self) -> Coro[None]:
+        """Commit the implicit transaction, if there is one, and close its portals."""
+        transactions = self._transactions
+        if transactions.explicit:
+            return
+        if transactions.state is None:
+            self._objects.end_transaction(committed=False)
+        else:
+            yield from self._for_client(self._commands.commit())
+        if transactions.needs_clean_up:
+            yield from transactions.clean_up()
+
+    def fail(self) -> None:
+        """Enter the state that follows an error: end an implicit transaction, or let an explicit one fail."""
+        self._transactions.fail()
+        self._objects.forget_mark()
+        if not self._transactions.explicit:
+            self._objects.end_transaction(committed=False)
+
+    def close(self) -> Coro[None]:
+        """Roll back, and give up all that the session holds in the cluster."""
+        self._transactions.rollback()
+        yield from self._state.locks.unlock_all()
+        yield from self._transactions.clean_up()
+
+    @property
+    def committing(self) -> bool:
+        """Whether the present statement has begun a commit that has not failed."""
+        return self._transactions.committing
+
+    def interrupt(self, error: SqlError) -> bool:
+        """Cancel the running statement, and return whether the caller should close its coroutine and report `error`.
+
+        After False, the statement is committing. It either succeeds, or raises `error` or another one itself.
+        """
+        self._transactions.interruption = error
+        return not self._transactions.committing
+
+    def mark(self) -> bool:
+        """Remember the present state for `retry`, and return True, if the transaction has no results yet."""
+        transactions = self._transactions
+        if not transactions.is_fresh or transactions.in_error or transactions.savepoint_count > MARKED_SAVEPOINTS_MAX:
+            return False
+        self._start = transactions.start()
+        self._objects.mark()
+        return True
+
+    def sent(self) -> None:
+        """Note that the client has got the answers so far, which rules out `retry` until the next `mark`."""
+        self._objects.forget_mark()
+
+    def retry(self) -> Coro[bool]:
+        """After a 40001, return to the mark in a new attempt of the transaction. Returns whether it could."""
+        if not self._objects.has_mark or not (yield from self._transactions.retry(self._start)):
+            return False
+        self._objects.rewind()
+        self.notices.clear()
+        return True
+
+    # -- Settings ----------------------------------------------------------------------------------------------------
+
+    def _setting(self, name: str) -> str:
+        return (self._transactions.state or self._state).setting(name)
+
+    def _settings_in_effect(self) -> tuple[object, object]:
+        """Return a value that changes with any setting. Comparing it is fast, because the mappings are shared."""
+        state = self._transactions.state
+        return self._state.settings, (state and state.modes.settings) or None
+
+    def changed_parameters(self) -> dict[str, str]:
+        """Return the reported settings that have changed since the last call, which at first means all."""
+        if (in_effect := self._settings_in_effect()) == self._reported_from:
+            return {}
+        values = {display_name(name): self._setting(name) for name in REPORTED}
+        changed = {name: value for name, value in values.items() if self._reported.get(name) != value}
+        self._reported, self._reported_from = values, in_effect
+        return changed
+
+    @property
+    def text_style(self) -> TextStyle:
+        """The settings on which `text_encoder` and `text_decoder` depend."""
+        if (in_effect := self._settings_in_effect()) != self._style_from:
+            self._style = self._state.text_style(self._transactions.state)
+        self._style_from = in_effect
+        return self._style
+
+    @property
+    def zone(self) -> tzinfo:
+        """The session's time zone."""
+        return self.text_style.zone
+
+    def text_encoder(self, info: TypeInfo) -> Encoder:
+        """Return the function that writes a non-NULL value under the present settings."""
+        return self.text_style.encoder(info)
+
+    def text_decoder(self, info: TypeInfo) -> Decoder:
+        """Return the function that reads a value under the present settings."""
+        return text_decoder(info, self.zone)
+
+    @property
+    def statement_timeout(self) -> float:
+        """The seconds that a statement may take, or 0 for no limit."""
+        return seconds_of(self._setting("statement_timeout"))
+
+    def idle_timeout(self) -> tuple[float, SqlError] | None:
+        """Return for how long the client may now be silent, and the error that then ends the session, or None."""
+        in_block = self._transactions.explicit
+        seconds = seconds_of(
+            self._setting("idle_in_transaction_session_timeout" if in_block else "idle_session_timeout")
+        )
+        if not seconds:
+            return None
+        state, kind = ("25P03", "idle-in-transaction") if in_block else ("57P05", "idle-session")
+        return seconds, SqlError(state, f"terminating connection due to {kind} timeout")
+
+    # -- The rows of system views ------------------------------------------------------------------------------------
+
+    def _setting_rows(self) -> Iterator[dict[str, Any]]:
+        for name, value, reset_value in self._state.listing(self._transactions.state):
+            yield {"name": name, "setting": value, "reset_val": reset_value}
+
+    def _prepared_rows(self) -> Iterator[dict[str, Any]]:
+        for name, each in self._objects.statements:
+            if name:
+                types = {"parameter_types": each.parameter_oids, "from_sql": each.from_sql}
+                yield {"name": name, "statement": each.parsed.text, **types}
+
+    def _cursor_rows(self) -> Iterator[dict[str, Any]]:
+        for name, each in self._objects.portals:
+            if name:
+                flags = {"is_holdable": each.holds, "is_scrollable": each.cursor is not None and each.cursor.scroll}
+                yield {"name": name, "statement": each.prepared.parsed.text, "is_binary": each.binary, **flags}

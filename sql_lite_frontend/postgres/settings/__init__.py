@@ -1,0 +1,5 @@
+"""The settings of PostgreSQL connections.
+
+definitions.py  their names, defaults and accepted values, and the options of the startup packet
+formats.py      the text formats that IntervalStyle, extra_float_digits and bytea_output select
+"""

@@ -1,0 +1,144 @@
+"""The state of a PostgreSQL session that statements can reach: settings, notices and advisory locks."""
+
+from collections.abc import Mapping
+from datetime import tzinfo
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.settings import default_value
+from argosy.sql.executor.transaction_state import SessionState, TransactionState
+from argosy.sql.postgres.advisory import AdvisoryLocks
+from argosy.sql.postgres.errors import Notice
+from argosy.sql.postgres.settings.definitions import (
+    DEFAULTS,
+    MESSAGE_LEVELS,
+    READ_ONLY,
+    display_name,
+    require_settable,
+    standard_value,
+    startup_settings,
+    unrecognized,
+    zone_of,
+)
+from argosy.sql.postgres.settings.formats import TextStyle
+from argosy.sql.session.resources import EngineResources
+
+CUSTOM_SETTINGS_MAX = 256
+NOTICES_MAX = 1_000  # per statement
+SAVED_SETTINGS_BYTES_MAX = 32 << 20  # the older values that the savepoints of one transaction keep
+_ENTRY_BYTES = 40
+_AT_COMMIT = "="  # No name starts with this.
+
+
+class PostgresState(SessionState):
+    """Settings that roll back with their transaction.
+
+    1. `settings` holds every setting's value outside a transaction. It is replaced, never changed, so its identity
+       shows whether anything was set. `reset_values` holds the values for RESET.
+    2. Inside a transaction, SET changes only `TransactionState.modes`, which savepoints restore. Without LOCAL, it
+       adds a second entry there under the prefix `_AT_COMMIT`, which `commit_settings` moves to `settings`.
+    """
+
+    def __init__(self, engine: EngineResources, user: str, is_admin: bool, options: Mapping[str, str]) -> None:
+        """Apply the options of the startup packet. Raises SqlError."""
+        super().__init__(
+            engine.counters, DEFAULTS | {"session_authorization": user, "is_superuser": "on" if is_admin else "off"}
+        )
+        self.locks = AdvisoryLocks(engine.database)
+        self.lock_results: list[bool] = []
+        self.user = user
+        self.notices: list[Notice] = []
+        self.reset_values = self.settings
+        self.saved_bytes = 0
+        for name, value in startup_settings(options):
+            self.set_config(name, value, False, None)
+        self.reset_values = self.settings
+
+    def setting(self, name: str) -> str:
+        """Return the value of a setting outside a transaction, or the default of a pragma."""
+        value = self.settings.get(name)
+        return default_value(name) if value is None else value
+
+    def current_setting(self, name: str, missing_ok: bool, state: TransactionState | None) -> str | None:
+        """Return the value that is in effect. Raises 42704 for an unknown name, unless `missing_ok`."""
+        name = name.lower()
+        if name not in self.settings:
+            if missing_ok:
+                return None
+            raise unrecognized(name)
+        if state is None and name == "transaction_read_only":
+            name = "default_transaction_read_only"
+        return (state or self).setting(name)
+
+    def set_config(self, name: str, value: str | None, local: bool, state: TransactionState | None) -> str:
+        """Check a value and assign it, or reset the setting for None. Returns the standard spelling of the value."""
+        name = name.lower()
+        require_settable(name)
+        value = self.reset_values.get(name, "") if value is None else standard_value(name, value, self.user)
+        if name not in self.settings:
+            if len(self.settings) >= len(DEFAULTS) + CUSTOM_SETTINGS_MAX:
+                raise SqlError("54000", f"a session can have at most {CUSTOM_SETTINGS_MAX} custom settings")
+            self.settings = self.settings | {name: ""}  # As in PostgreSQL, the name outlasts a rollback.
+        self.assign(name, value, local, state)
+        return value
+
+    def assign(self, name: str, value: str, local: bool, state: TransactionState | None) -> None:
+        """Give a setting a checked value. A `local` one has no effect outside a transaction."""
+        local = local or name == "transaction_read_only"
+        if state is None:
+            if not local:
+                self.settings = self.settings | {name: value}
+            return
+        if state.savepoints:
+            self.saved_bytes += len(value) + _ENTRY_BYTES * len(state.modes.settings)
+            if self.saved_bytes > SAVED_SETTINGS_BYTES_MAX:
+                raise SqlError("54000", "too many settings were changed under savepoints", hint="commit more often")
+        state.set_local(name, value)
+        if not local:
+            state.set_local(_AT_COMMIT + name, value)
+
+    def reset_all(self, state: TransactionState | None) -> None:
+        """Execute RESET ALL."""
+        for name in self.settings:
+            value = self.reset_values.get(name, "")
+            is_changed = value != self.settings[name] or (state is not None and name in state.modes.settings)
+            if is_changed and name not in READ_ONLY and name != "transaction_read_only":
+                self.assign(name, value, False, state)
+
+    def commit_settings(self, state: TransactionState) -> None:
+        """Keep the values that a committed transaction has set for the session."""
+        if changes := {name[1:]: value for name, value in state.modes.settings.items() if name[0] == _AT_COMMIT}:
+            self.settings = self.settings | changes
+
+    def text_style(self, state: TransactionState | None) -> TextStyle:
+        """Return the settings on which the text of a value depends."""
+        setting = (state or self).setting
+        digits = int(setting("extra_float_digits"))
+        return TextStyle(
+            self.zone(state), setting("intervalstyle"), digits, setting("bytea_output"), setting("client_encoding")
+        )
+
+    def listing(self, state: TransactionState | None) -> list[tuple[str, str, str]]:
+        """Return the name, the value and the value after RESET of each setting that is not a custom one."""
+        values = [(name, self.current_setting(name, False, state) or "") for name in sorted(DEFAULTS)]
+        return [(display_name(name), value, self.reset_values[name]) for name, value in values]
+
+    def zone(self, state: TransactionState | None) -> tzinfo:
+        """Return the zone that TimeZone names."""
+        return zone_of((state or self).setting("timezone"))
+
+    def notify(self, message: str, sqlstate: str = "00000") -> None:
+        """Queue a notice for the client."""
+        self._queue(Notice("NOTICE", sqlstate, message))
+
+    def warn(self, message: str, sqlstate: str = "01000") -> None:
+        """Queue a warning for the client."""
+        self._queue(Notice("WARNING", sqlstate, message))
+
+    def _queue(self, notice: Notice) -> None:
+        if len(self.notices) < NOTICES_MAX and notice not in self.notices:  # A retry repeats its notices.
+            self.notices.append(notice)
+
+    def drop_unwanted_notices(self, state: TransactionState | None) -> None:
+        """Remove the notices below client_min_messages."""
+        wanted = MESSAGE_LEVELS[MESSAGE_LEVELS.index((state or self).setting("client_min_messages")) :]
+        self.notices[:] = [each for each in self.notices if each.severity.lower() in wanted]

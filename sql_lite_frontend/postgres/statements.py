@@ -1,0 +1,119 @@
+"""Prepared statements. They are planned before any parameter has a value, which gives their types."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.types import pg_type_of, type_modifier
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.builder import Executable, compile_plan
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
+from argosy.sql.parser.postgres.script import PostgresStatement
+from argosy.sql.parser.schema.changes import CreateTableAs
+from argosy.sql.parser.utility.postgres_ast import DeclareCursor
+from argosy.sql.postgres.errors import result_type_changed
+from argosy.sql.session.planned import PLANNED_STATEMENTS, current_schema, prepare_statement
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.result import Result
+
+TEXT = TypeInfo(Type.TEXT, True)
+UNKNOWN = TypeInfo(Type.UNKNOWN, True)
+
+
+@dataclass(slots=True, eq=False)
+class Prepared:
+    """A statement with the types of its parameters and of its result. `columns` is None if it returns no rows.
+
+    `parsed.statement` is None for an empty query. `offset` is the start of the statement in the client's text, or
+    None. Unless the statement `is_described`, its columns are known only once it runs. `cache` is for the protocol.
+    """
+
+    parsed: CachedStatement
+    tag: str
+    offset: int | None
+    columns: tuple[str, ...] | None = None
+    column_types: tuple[TypeInfo, ...] = ()
+    is_described: bool = False
+    from_sql: bool = False
+    cache: Any = None
+
+    @property
+    def parameter_types(self) -> tuple[TypeInfo, ...]:
+        """The type of each parameter."""
+        return self.parsed.param_types or ()
+
+    @property
+    def parameter_oids(self) -> tuple[int, ...]:
+        """The OID of each parameter's type."""
+        return tuple(pg_type_of(each).oid for each in self.parameter_types)
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the text has no statement."""
+        return self.parsed.statement is None
+
+    def check_columns(self, result: Result) -> None:
+        """Raise 0A000 unless a result has the columns that the client was promised."""
+        if (self.columns or ()) != result.columns or (
+            self.column_types != result.column_types
+            and list(map(_client_type, self.column_types)) != list(map(_client_type, result.column_types))
+        ):
+            raise result_type_changed()
+
+
+def _client_type(info: TypeInfo) -> tuple[int, int]:
+    return pg_type_of(info).oid, type_modifier(info)
+
+
+def cached_statement(text: str, statement: Any, types: Sequence[TypeInfo] = ()) -> CachedStatement:
+    """Return a statement whose plan is cached under `text` and `types`, apart from the plans of the other dialect."""
+    key = text, (Dialect.POSTGRES.value, *(pg_type_of(each).oid for each in types))
+    return CachedStatement(text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, tuple(types), key)
+
+
+def undescribed(source: PostgresStatement | None, types: Sequence[TypeInfo] = ()) -> Prepared:
+    """Return a statement with the given types for its first parameters. The types of the others are unknown."""
+    if source is None:
+        return Prepared(cached_statement("", None, types), "", None)
+    types = (*types, *(UNKNOWN,) * (source.parameter_count - len(types)))
+    return Prepared(cached_statement(source.text, source.statement, types), source.tag, source.offset)
+
+
+def planned_part(statement: Any) -> Any | None:
+    """Return the query, INSERT, UPDATE or DELETE that is or is inside the statement, if it can have parameters."""
+    if isinstance(statement, ast.Explain):
+        statement = statement.statement
+    if isinstance(statement, DeclareCursor | CreateTableAs):
+        statement = statement.query
+    return statement if isinstance(statement, PLANNED_STATEMENTS) else None
+
+
+def describe_plan(prepared: Prepared, engine: EngineResources, state: TransactionState) -> Coro[None]:
+    """Plan the statement, and fill in its types. Raises SqlError."""
+    parsed, schema = prepared.parsed, (yield from current_schema(engine, state))
+    statement = planned_part(parsed.statement)
+    assert parsed.plan_key is not None, "a PostgreSQL statement has a key for its plan"
+    compiled: Executable | None = schema.plans.get(parsed.plan_key)
+    if compiled is None:
+        plan = yield from prepare_statement(statement, parsed.param_spec, schema, state, prepared.parameter_types)
+        compiled = schema.cache_plan(parsed.plan_key, compile_plan(plan))
+    if UNKNOWN in prepared.parameter_types:
+        inferred = [TypeInfo(each.type, True, each.declared) for each in compiled.prepared.param_types]
+        prepared.parsed = cached_statement(parsed.text, parsed.statement, inferred)
+        require_parameter_types(prepared)
+        if (key := prepared.parsed.plan_key) is not None and key not in schema.plans:
+            schema.cache_plan(key, compiled)
+    if statement is parsed.statement and (compiled.prepared.columns or isinstance(statement, ast.Query)):
+        prepared.columns, prepared.column_types = compiled.prepared.columns, compiled.column_types
+
+
+def require_parameter_types(prepared: Prepared) -> None:
+    """Raise 42P18 if the type of a parameter is unknown."""
+    if UNKNOWN in prepared.parameter_types:
+        number = prepared.parameter_types.index(UNKNOWN) + 1
+        raise SqlError("42P18", f"could not determine data type of parameter ${number}")

@@ -28,6 +28,7 @@ BATCH_LIMITS = (
     ("argosy.sql.executor.query.sort", "BATCH_ROWS", "SORT_RUN_ROWS"),
     ("argosy.sql.executor.query.block_join", "BATCH_ROWS"),
     ("argosy.sql.executor.query.recursion", "BATCH_ROWS"),
+    ("argosy.sql.executor.query.sets", "BATCH_ROWS"),
     ("argosy.sql.optimizer.materialization", "FEW_LOOKUPS"),
     ("argosy.sql.executor.spill.spool", "BATCH_ROWS"),
     ("argosy.sql.executor.window.operator", "BATCH_ROWS"),

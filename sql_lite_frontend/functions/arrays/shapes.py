@@ -71,7 +71,14 @@ def take_slice(array: Array, *limits: int) -> Array:
     return Array([array.items[sum(each)] for each in product(*offsets)], tuple((1, len(each)) for each in offsets))
 
 
-def set_element(array: Array | None, value: Any, *subscripts: Any) -> Array:
+def set_elements(array: Array | None, *changes: Any) -> Array | None:
+    """Return the array with elements replaced. `changes` alternates arrays of subscripts and values."""
+    for subscripts, value in zip(changes[::2], changes[1::2], strict=True):
+        array = _set_element(array, subscripts.items, value)
+    return array
+
+
+def _set_element(array: Array | None, subscripts: Sequence[Any], value: Any) -> Array:
     """Return the array with one element replaced. An array of one dimension grows, with NULLs in any gap."""
     if None in subscripts:
         raise SqlError("22004", "array subscript in assignment must not be null")

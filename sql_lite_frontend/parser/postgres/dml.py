@@ -1,20 +1,25 @@
 """The translation of INSERT, UPDATE and DELETE."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
+from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.expression.casts import unqualified
+from argosy.sql.parser.postgres.expression.casts import cast, unqualified
 from argosy.sql.parser.postgres.expression.operators import is_scalar_subquery
 from argosy.sql.parser.postgres.from_clause import from_clause
-from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, rule, unsupported, unwrap
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, call, rule, unsupported, unwrap
 from argosy.sql.parser.postgres.queries import QUERY_FIELDS, MainStatement
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.query.lowering import check_collation, subquery_columns
 
 _OVERRIDING = {"OVERRIDING_SYSTEM_VALUE": "system", "OVERRIDING_USER_VALUE": "user"}
 _PLAIN_VALUES_FIELDS = {"valuesLists", "limitOption", "op"}
+
+_SUBSCRIPT = ColumnType(Type.INTEGER, declared="INT4")
 
 
 def _insert(translator: Translator, fields: Node) -> ast.Insert:
@@ -40,7 +45,7 @@ def _target(translator: Translator, node: Node) -> ast.Column:
     fields, location = node["ResTarget"], translator.location(node)
     if "indirection" in fields:
         hint = "assign the whole value, and do not qualify the column with its table"
-        raise unsupported("assigning to an element or a field of a column", location, hint)
+        raise unsupported("this assignment to a part of a column", location, hint)
     return ast.Column("", fields["name"], location, POSTGRES)
 
 
@@ -74,15 +79,33 @@ def _conflict_key(translator: Translator, fields: Node, location: int) -> Any:
 
 def _assignments(translator: Translator, nodes: list[Node]) -> tuple[tuple[ast.Column, Any], ...]:
     """Translate a SET clause. The grammar repeats the source of `(a, b) = …` for each column."""
-    assignments, row = [], tuple[Any, ...]()
+    assignments, row = list[tuple[ast.Column, Any]](), tuple[Any, ...]()
     for each in nodes:
         node = each["ResTarget"]["val"]
         multiple = node.get("MultiAssignRef")
         if multiple is not None and multiple["colno"] == 1:
             row = _assigned_row(translator, multiple["source"], multiple["ncolumns"])
         value = _value(translator, node) if multiple is None else row[multiple["colno"] - 1]
-        assignments.append((_target(translator, each), value))
+        if "indirection" in each["ResTarget"]:
+            _assign_element(translator, each, value, assignments)
+        else:
+            assignments.append((_target(translator, each), value))
     return tuple(assignments)
+
+
+def _assign_element(translator: Translator, node: Node, value: Any, assignments: list[tuple[ast.Column, Any]]) -> None:
+    """Add `a[i] = value` as an assignment to `a`, which includes any earlier assignment to an element of `a`."""
+    steps = [each.get("A_Indices") for each in node["ResTarget"]["indirection"]]
+    if any(each is None or each.get("is_slice") for each in steps) or isinstance(value, ast.Default):
+        _target(translator, node)  # It raises the error.
+    column = ast.Column("", node["ResTarget"]["name"], translator.location(node), POSTGRES)
+    numbers = (cast(translator.expression(each["uidx"]), _SUBSCRIPT, column.location) for each in steps)
+    subscripts = call("array", tuple(numbers), column.location)
+    for position, (other, earlier) in enumerate(assignments):
+        if other.name == column.name and isinstance(earlier, ast.Call) and earlier.name == "set elements":
+            assignments[position] = other, replace(earlier, arguments=(*earlier.arguments, subscripts, value))
+            return
+    assignments.append((column, call("set elements", (column, subscripts, value), column.location)))
 
 
 def _assigned_row(translator: Translator, source: Node, width: int) -> tuple[Any, ...]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from argosy.sql.base.arrays import Array, element_declared, stack
+from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import Type, TypeInfo
@@ -152,14 +153,14 @@ def _slice(args: Arguments, site: Site) -> Expression:
     return _call("slice", (array, *_subscripts(args[1:], site)), result, shapes.take_slice, True)
 
 
-@form("set element")
-def _set_element(args: Arguments, site: Site) -> Expression:
-    """Bind the new value of the column in `SET a[i] = value`, given the array, the value and the subscripts."""
-    array = _subscripted(args[0], site)
-    element = element_of(array)
-    value = coerce(args[1], TypeInfo(element.type, True, element.declared), Mode.ASSIGNMENT, site)
-    result = TypeInfo(array.type, True, array.declared)
-    return _call("set_element", (array, value, *_subscripts(args[2:], site)), result, shapes.set_element, False)
+@form("set elements")
+def _set_elements(args: Arguments, site: Site) -> Expression:
+    """Bind the new value of `a` in `SET a[i] = x, …`, given `a` and pairs of an array of subscripts and a value."""
+    array, site = _subscripted(args[0], site), replace(site, name="an assignment to an element")
+    element, parts = element_of(array), [array]
+    for subscripts, value in zip(args[1::2], args[2::2], strict=True):
+        parts += subscripts, site.assign(value, ColumnType(element.type, declared=element.declared))
+    return _call("set_elements", tuple(parts), TypeInfo(array.type, True, array.declared), shapes.set_elements, False)
 
 
 @form("array_fill")

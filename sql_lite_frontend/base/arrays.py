@@ -14,6 +14,7 @@ from argosy.sql.base.types import Type
 
 DIMENSIONS_MAX = 6
 ELEMENTS_MAX = 1 << 20
+CONTENT_MAX = 64 << 20  # characters or bytes in all elements, which may be many references to one long value
 SUBSCRIPT_MAX = (1 << 31) - 1
 # The declared types of the catalog's vectors, and those of their elements. A vector starts at subscript 0.
 VECTOR_ELEMENTS = {"INT2VECTOR": "SMALLINT", "OIDVECTOR": "OID"}
@@ -34,6 +35,11 @@ class Array:
         self.items: tuple[Any, ...] = tuple(items)
         if len(self.items) > ELEMENTS_MAX:
             raise too_many_elements()
+        if (
+            type(next(filter(None, self.items), None)) in (str, bytes)
+            and sum(map(len, filter(None, self.items))) > CONTENT_MAX
+        ):
+            raise SqlError("54000", f"array size exceeds the maximum allowed ({CONTENT_MAX >> 20} MiB)")
         self.shape: Shape = () if not self.items else ((1, len(self.items)),) if shape is None else _check_shape(shape)
         self._members: frozenset[Any] | None = None
 

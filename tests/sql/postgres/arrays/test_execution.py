@@ -120,6 +120,7 @@ def test_copy_reads_and_writes_arrays(pg):
         "SELECT array_fill(0, ARRAY[2000000000, 2000000000])",
         "SELECT array_fill(0, ARRAY[1, 1, 1, 1, 1, 1, 1])",
         f"SELECT a || a FROM array_fill(0, ARRAY[{ELEMENTS_MAX}]) a",
+        "SELECT array_fill(repeat('x', 100000), ARRAY[100000])",
         "UPDATE items SET tags[2000000000] = 'x'",
         "SELECT ARRAY(SELECT generate_series(1, 9000000000))",
     ],

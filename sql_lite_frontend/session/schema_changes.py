@@ -68,7 +68,7 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
 
 def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[int]:
     statement: changes.CreateTableAs = parsed.statement
-    param_types = parameter_types(params)
+    param_types = parsed.param_types or parameter_types(params)
     query, _ = yield from bind_query(context, statement.query, param_types, parsed.param_spec.positions)
     columns = tuple(
         ast.ColumnDef(each.name, each.type, False, None, declared=each.declared)

@@ -37,7 +37,7 @@ def execute_utility(
     schema = yield from engine.schemas.current(transaction)
     match parsed.statement:
         case ast.Explain(statement, analyze):
-            param_types = parameter_types(params or (None,) * parsed.param_spec.count)
+            param_types = parsed.param_types or parameter_types(params or (None,) * parsed.param_spec.count)
             prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types)
             if analyze:
                 run = partial(_explain_analyze, prepared, params, engine, schema, state)

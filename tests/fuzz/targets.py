@@ -36,7 +36,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import row_layout
-from tests.fuzz import lmdb_files
+from tests.fuzz import etcd_targets, lmdb_files
 from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
 from tests.fuzz.postgres_sql import postgres_sql
 
@@ -376,5 +376,8 @@ TARGETS: dict[str, Target] = {
         lmdb_histories,
         lmdb_bit_flips,
         lmdb_garbage,
+        etcd_targets.grpc_connections,
+        etcd_targets.json_connections,
+        etcd_targets.etcd_messages,
     )
 }

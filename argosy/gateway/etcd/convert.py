@@ -129,7 +129,7 @@ def fill_delete(message: Any, response: model.DeleteRangeResponse) -> Any:
 
 
 def fill_txn(message: Any, response: model.TxnResponse) -> Any:
-    """Fill and return a TxnResponse. As in etcd, the headers of its operations have only a revision."""
+    """Fill and return a TxnResponse. As in etcd, its operations' headers have only a revision, and a Txn's none."""
     message.succeeded = response.succeeded
     for each in response.responses:
         operation = message.responses.add()
@@ -140,7 +140,8 @@ def fill_txn(message: Any, response: model.TxnResponse) -> Any:
         elif isinstance(each, model.DeleteRangeResponse):
             part = fill_delete(operation.response_delete_range, each)
         else:
-            part = fill_txn(operation.response_txn, each)
+            fill_txn(operation.response_txn, each).header.SetInParent()
+            continue
         part.header.revision = each.revision
     return message
 

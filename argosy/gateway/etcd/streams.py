@@ -1,6 +1,5 @@
 """The methods that wait: keep-alives, locks, elections, logins, and the state of the cluster."""
 
-from contextlib import suppress
 from typing import Any, Final
 
 import trio
@@ -13,7 +12,6 @@ from argosy.gateway.rpc.status import Code, RpcError
 from argosy.node.base.coroutine import Gather
 from argosy.txn.etcd.concurrency import Contender, Observer
 from argosy.txn.etcd.model import CampaignResponse
-from argosy.txn.protocol.errors import ArgosyError
 
 KEEP_ALIVES_AT_ONCE: Final = 128
 HEALTH_POLL_SECONDS: Final = 1.0
@@ -48,14 +46,15 @@ async def campaign(context: CallContext, request: Any) -> None:
 
 async def _acquire(context: CallContext, request: Any, value: bytes | None) -> CampaignResponse:
     """Wait for a turn. The key of a caller that gives up is deleted, or it would hold the lock without knowing."""
-    contender = Contender((await context.log_in()).store, request.name, request.lease, value)
+    account = await context.log_in()
+    contender = Contender(account.store, request.name, request.lease, value)
     try:
         response = await context.run(contender.acquire())
         await trio.lowlevel.checkpoint_if_cancelled()
         return response
     except BaseException:
-        with trio.CancelScope(shield=True), suppress(ArgosyError):
-            await context.run(contender.withdraw())
+        # This runs in the background, because a gateway that is stopping must not wait for the cluster.
+        context.services.gateway.runner.spawn(account.limit(contender.withdraw()))
         raise
 
 
@@ -93,7 +92,7 @@ async def status(context: CallContext, _: Any) -> None:
     view = await cluster.view.get()
     revision = await cluster.revision() if view.leader else view.revision
     message = context.responses.new(pb.StatusResponse, revision, version=VERSION, leader=view.leader)
-    message.dbSize = message.dbSizeInUse = view.size
+    message.dbSize = message.dbSizeInUse = max(view.size, 1)  # Tools divide by it.
     message.raftTerm, message.raftIndex, message.raftAppliedIndex = RAFT_TERM, revision, revision
     message.errors.extend([] if view.leader else [NO_LEADER])
     context.call.send(message)

@@ -20,8 +20,10 @@ def reads_many_keys(request: Any) -> bool:
     if type(request) is pb.DeleteRangeRequest:
         return bool(request.range_end)
     if type(request) is pb.TxnRequest:
-        operations = (each for branch in (request.success, request.failure) for each in branch)
-        return any(reads_many_keys(value) for each in operations for _, value in each.ListFields())
+        if len(request.success) + len(request.failure) > FEW_KEYS:
+            return True
+        parts = [value for each in (*request.success, *request.failure) for _, value in each.ListFields()]
+        return any(type(each) is pb.TxnRequest or reads_many_keys(each) for each in parts)
     return False
 
 

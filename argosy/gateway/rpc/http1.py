@@ -60,8 +60,11 @@ class Http1Connection(Connection):
     @property
     def wants_input(self) -> bool:
         """Whether there is room for the requests that a client sends ahead."""
-        is_ahead = self.state.their_state is h11.DONE and len(self.state.trailing_data[0]) > OUTPUT_BYTES_TARGET
-        return super().wants_input and not is_ahead
+        return super().wants_input and (self._is_receiving or len(self.state.trailing_data[0]) < OUTPUT_BYTES_TARGET)
+
+    @property
+    def _is_receiving(self) -> bool:
+        return self.state.their_state in (h11.IDLE, h11.SEND_BODY)
 
     def receive(self, data: bytes) -> None:
         """Process the parts of requests that these bytes complete."""
@@ -107,12 +110,12 @@ class Http1Connection(Connection):
     def _process_input(self) -> None:
         state = self.state
         while not self.is_closing and len(self.output) < OUTPUT_BYTES_MAX:
-            if self._request is None and state.their_state not in (h11.IDLE, h11.SEND_BODY):
+            if self._request is None and not self._is_receiving:
                 if state.our_state is not h11.DONE or state.their_state is not h11.DONE:
                     self.close()
                     return
                 state.start_next_cycle()
-            if state.their_state not in (h11.IDLE, h11.SEND_BODY):
+            if not self._is_receiving:
                 return
             try:
                 event: Any = state.next_event()

@@ -19,6 +19,8 @@ from argosy.gateway.rpc.exchange import DISCARD, OUTPUT_BYTES_TARGET, Connection
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 STREAMS_MAX: Final = 4_096  # concurrent requests on one connection
+ALL_STREAMS_MAX: Final = 40_000  # on all connections
+SETTINGS_PER_READ_MAX: Final = 16  # Each may have to visit every stream.
 FRAME_BYTES_MAX: Final = 1 << 14  # the protocol's default, which is kept in both directions
 DEFAULT_WINDOW: Final = 65_535
 RECEIVE_WINDOW: Final = 4 << 20
@@ -112,17 +114,26 @@ class _Stream(Exchange):
             self.connection.reset(self, INTERNAL_ERROR)
 
 
+class StreamCount:
+    """The number of open streams on all connections of a server."""
+
+    value = 0
+
+
 class Http2Connection(Connection):
     """A connection whose client has sent PREFACE. `receive` gets the bytes after that."""
 
-    def __init__(self, on_request: Callable[[Exchange], None], on_output: Callable[[], object]) -> None:
+    def __init__(
+        self, on_request: Callable[[Exchange], None], on_output: Callable[[], object], count: StreamCount
+    ) -> None:
         super().__init__(on_request, on_output)
+        self._all_streams = count
         self.initial_window = self._window = DEFAULT_WINDOW
         self._input = b""
         self._decoder = _HeaderDecoder()
         self._streams: dict[int, _Stream] = {}
         self._waiting: dict[_Stream, None] = {}  # The streams with unsent data and an open window take turns.
-        self._last_stream_id = self._unacknowledged = 0
+        self._last_stream_id = self._unacknowledged = self._settings_in_read = 0
         self._partial_headers: tuple[int, int, bytes] | None = None  # stream id, flags and block, before END_HEADERS
         self._block_prefix = b""
         settings = {
@@ -149,7 +160,7 @@ class Http2Connection(Connection):
 
     def receive(self, data: bytes) -> None:
         """Process the frames that these bytes complete."""
-        data, start = self._input + data, 0
+        data, start, self._settings_in_read = self._input + data, 0, 0
         try:
             while len(data) - start >= _FRAME_HEADER.size and not self.is_closing:
                 word, flags, stream_id = _FRAME_HEADER.unpack_from(data, start)
@@ -212,7 +223,8 @@ class Http2Connection(Connection):
         else:
             self._last_stream_id = stream_id
             stream = self._streams[stream_id] = _Stream(self, stream_id, headers)
-            if len(self._streams) > STREAMS_MAX:
+            self._all_streams.value += 1
+            if len(self._streams) > STREAMS_MAX or self._all_streams.value > ALL_STREAMS_MAX:
                 self.reset(stream, REFUSED_STREAM)
             elif b":method" not in headers or b":path" not in headers:
                 self.reset(stream, PROTOCOL_ERROR)
@@ -263,6 +275,9 @@ class Http2Connection(Connection):
     def _on_settings(self, payload: bytes) -> None:
         if len(payload) % _SETTING.size:
             raise _Violation(FRAME_SIZE_ERROR, "a frame has the wrong length")
+        self._settings_in_read += 1
+        if self._settings_in_read > SETTINGS_PER_READ_MAX:
+            raise _Violation(ENHANCE_YOUR_CALM, "too many settings")
         settings = dict(_SETTING.iter_unpack(payload))
         if HEADER_TABLE_SIZE in settings:
             self._block_prefix = _EMPTY_TABLE  # The next block must confirm a smaller table (RFC 7541, section 4.2).
@@ -341,6 +356,7 @@ class Http2Connection(Connection):
             stream.is_open = stream.is_receiving = False
             stream.unsent.clear()
             del self._streams[stream.id]
+            self._all_streams.value -= 1
             self._waiting.pop(stream, None)
             receiver, stream.receiver = stream.receiver, DISCARD
             receiver.on_closed()

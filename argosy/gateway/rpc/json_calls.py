@@ -25,7 +25,7 @@ class JsonCall(Call):
     """A call over either version of HTTP."""
 
     def take_request(self, message_class: Any) -> Any:
-        """Return the next request, or None. An empty body counts as one request without fields."""
+        """Return the next request, or None. An empty body of a unary call is a request without fields."""
         try:
             document = self._take_streamed() if self.many_requests else self._take_body()
             if document is None:

@@ -13,7 +13,7 @@ from google.protobuf.descriptor import FieldDescriptor
 
 DEPTH_MAX: Final = 100  # as in the binary form
 _INTEGER: Final = re.compile(r"-?[0-9]{1,20}")
-_FROM_URL_ALPHABET: Final = str.maketrans("-_", "+/")
+_TO_STANDARD: Final = str.maketrans("-_", "+/", "\r\n")  # The URL alphabet and line breaks are allowed.
 
 
 def to_json(message: Any) -> dict[str, Any]:
@@ -70,8 +70,9 @@ def _load(field: Any, value: Any) -> Any:
     kind = type(value)
     match field.type:
         case FieldDescriptor.TYPE_BYTES if kind is str:
+            text = value.translate(_TO_STANDARD)
             try:
-                return b64decode(value.translate(_FROM_URL_ALPHABET) + "=" * (-len(value) % 4), validate=True)
+                return b64decode(text + "=" * (-len(text) % 4), validate=True)
             except ValueError as error:
                 raise ValueError(f"illegal base64 data in the field {field.name}") from error
         case FieldDescriptor.TYPE_INT64 | FieldDescriptor.TYPE_UINT64:

@@ -13,7 +13,7 @@ from trio.lowlevel import ParkingLot
 from argosy.gateway.base.certificate import ServerCertificate
 from argosy.gateway.rpc.exchange import Connection, Exchange, Peer
 from argosy.gateway.rpc.http1 import Http1Connection
-from argosy.gateway.rpc.http2 import PREFACE, Http2Connection
+from argosy.gateway.rpc.http2 import PREFACE, Http2Connection, StreamCount
 from argosy.node.base.errors import Malformed
 from argosy.node.base.permissions import NODE_CERTIFICATE
 from argosy.node.transport.tls import TlsPipe
@@ -39,7 +39,7 @@ class _Client:
         self._stream, self._tls = stream, tls
         self._reader, self._writer = ParkingLot(), ParkingLot()
 
-    async def run(self, on_request: OnRequest) -> None:
+    async def run(self, on_request: OnRequest, streams: StreamCount) -> None:
         """Serve until the client is gone or has broken the protocol."""
         self.scope.deadline = trio.current_time() + OPENING_SECONDS
         with self.scope:
@@ -47,8 +47,9 @@ class _Client:
             while len(data) < len(PREFACE) and PREFACE.startswith(data):
                 data += await self._receive_opening()
             self.scope.deadline = float("inf")
-            kind = Http2Connection if data.startswith(PREFACE) else Http1Connection
-            self.connection = connection = kind(partial(on_request, self._peer()), self._writer.unpark_all)
+            hooks = partial(on_request, self._peer()), self._writer.unpark_all
+            connection = Http2Connection(*hooks, streams) if data.startswith(PREFACE) else Http1Connection(*hooks)
+            self.connection = connection
             try:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._write, connection)
@@ -70,7 +71,6 @@ class _Client:
                 await self._stream.send_all(handshake)
 
     async def _receive(self) -> bytes:
-        await trio.lowlevel.wait_readable(self._stream.socket)
         data = await self._stream.socket.recv(READ_BYTES)
         if not data:
             raise trio.BrokenResourceError
@@ -122,6 +122,7 @@ def _keep_alive(stream: trio.SocketStream) -> None:
 async def serve_rpc(listener: socket.socket, certificate: ServerCertificate | None, on_request: OnRequest) -> None:
     """Serve until cancelled. At the limit, a new connection displaces the oldest idle one, or else is closed."""
     clients: dict[_Client, None] = {}  # oldest first
+    streams = StreamCount()
 
     async def serve_connection(stream: trio.SocketStream) -> None:
         if len(clients) >= CONNECTIONS_MAX:
@@ -134,7 +135,7 @@ async def serve_rpc(listener: socket.socket, certificate: ServerCertificate | No
         clients[client] = None
         try:
             _keep_alive(stream)
-            await client.run(on_request)
+            await client.run(on_request, streams)
         except* (trio.BrokenResourceError, trio.ClosedResourceError, OSError, Malformed):
             pass
         except* Exception:  # One client must not end the other connections.

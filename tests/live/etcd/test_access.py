@@ -5,7 +5,7 @@ import ssl
 
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports
-from tests.live.etcd.cluster import EtcdCluster, Etcdctl
+from tests.live.etcd.cluster import EtcdCluster, Etcdctl, require_program
 from tests.live.etcd.grpc_client import GrpcClient, GrpcError
 from tests.live.etcd.test_clients import failure
 from tests.live.test_gateway import cli
@@ -53,6 +53,7 @@ def test_certificates_passwords_and_tokens(tmp_path):
             check_etcdctl(cluster, authority, shop)
             check_tokens(guest, data)
         assert "unexpected" not in cluster.log(1)
+    require_program("etcdctl")  # Without it, a part was left out.
 
 
 def check_etcdctl(cluster, authority, shop):

@@ -28,9 +28,7 @@ def parse_postgres_source(source: str, is_query: bool) -> Any:
     """Return the AST of a PostgreSQL expression or query. Its locations are offsets in `source`."""
     try:
         from argosy.sql.parser.postgres.script import parse_expression, parse_query
-    except ModuleNotFoundError as error:
-        if error.name != "pgparse":
-            raise
+    except ImportError as error:
         message = "the statement uses a default, constraint, index or view that is written in PostgreSQL's dialect"
-        raise SqlError("0A000", message, hint="install Argosy with its `postgres` extra") from None
+        raise SqlError("0A000", message, hint="install Argosy with its `postgres` extra") from error
     return parse_query(source) if is_query else parse_expression(source)

@@ -32,7 +32,8 @@ def rewrite_table(
     copied = [each.name for each in new.visible_columns if each.id in old_ids and not each.generated]
     outputs = tuple(ast.SelectItem((values or {}).get(name, ast.Column("", name)), name) for name in copied)
     query = ast.Select(outputs, ast.TableName(old.name, old.name))
-    insert = ast.Insert(TARGET, tuple(ast.Column("", name) for name in copied), (), query, overriding="system")
+    targets = tuple(ast.Column("", name) for name in copied)
+    insert = ast.Insert(TARGET, targets, (), query, overriding="system", dialect=context.dialect)
     # Foreign keys are validated afterwards if the change can affect them, and a NULL must not become a generated key.
     target = replace(
         new,

@@ -47,7 +47,8 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     changed = with_column(table, position, (yield from _with_converted_default(context, old, new, location)))
     changed = replace(changed, indexes=tuple(_retyped(changed, each) for each in changed.indexes))
     plan_checks(changed)
-    value = action.using or _converted(ast.Column("", old.name, location), old, new, location)
+    column = ast.Column("", old.name, location)  # PostgreSQL converts it only as an assignment would.
+    value = action.using or (column if context.is_postgres else _converted(column, old, new, location))
     table = yield from rewrite_table(context, table, changed, {old.name: value})
     for child, key in (yield from _references_on(context, table, old)):
         yield from validate_foreign_key(context, child, key, rows=key.validated)

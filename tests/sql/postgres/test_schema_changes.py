@@ -1,0 +1,107 @@
+"""Schema changes through a PostgreSQL connection, and what the other dialect makes of their results."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from argosy.node.base.codec import decode_plain
+from argosy.sql.base.errors import SqlError
+from argosy.sql.planner.stored.expressions import parse_stored_expression
+from argosy.sql.session import utility
+from argosy.sql.storage.key_encoding import table_key
+
+SECTIONS = Path(__file__).with_name("schema_changes.txt").read_text().split("\n== ")[1:]
+SCHEMA = """
+CREATE TABLE t (
+    id serial PRIMARY KEY, f real, s varchar CHECK (s !~ '^''x'), n int DEFAULT greatest(2, NULL), tags int[],
+    g int GENERATED ALWAYS AS (n * 2) STORED, at timestamptz DEFAULT now()
+);
+CREATE UNIQUE INDEX folded ON t (lower(s)) WHERE n > 0;
+CREATE VIEW v AS SELECT s FROM t ORDER BY s LIMIT 1;
+"""
+
+
+def outcome(pg, statement):
+    try:
+        return ";".join("|".join(row) for row in pg.text(statement))
+    except SqlError as error:
+        return error.state
+
+
+@pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
+def test_script(pg, section):
+    for line in section.strip().splitlines()[1:]:
+        statement, _, expected = line.partition(" => ")
+        assert outcome(pg, statement) == expected, statement
+
+
+@pytest.mark.parametrize(
+    ("statement", "feature"),
+    [
+        ("CREATE TABLE u (a int) PARTITION BY RANGE (a)", "PARTITION BY"),
+        ("CREATE TABLE u (a int) INHERITS (t)", "INHERITS"),
+        ("CREATE TABLE u (a int UNIQUE DEFERRABLE)", "deferrable"),
+        ("CREATE TABLE u (a int UNIQUE NULLS NOT DISTINCT)", "NULLS NOT DISTINCT"),
+        ("CREATE TABLE u (a int, EXCLUDE (a WITH =))", "exclusion"),
+        ('CREATE TABLE u (a text COLLATE "de_DE")', "de_DE"),
+        ("CREATE INDEX ON t USING gist (a)", "gist"),
+        ("CREATE VIEW v AS SELECT a FROM t WITH CHECK OPTION", "CHECK OPTION"),
+        ("CREATE MATERIALIZED VIEW v AS SELECT 1", "MATERIALIZED VIEW"),
+        ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "ENABLE ROW SECURITY"),
+        ("ALTER TABLE t DISABLE TRIGGER ALL", "DISABLE TRIGGER ALL"),
+    ],
+)
+def test_an_option_that_could_change_a_result_is_refused_by_name(pg, statement, feature):
+    pg("CREATE TABLE t (a int) WITH (fillfactor = 90)")
+    error = pg.error(statement)
+    assert (error.state, feature in error.message) == ("0A000", True), error
+
+
+def test_the_other_dialect_enforces_and_recreates_the_definitions(pg, run):
+    def definitions():
+        return [row[-1] for name in "tv" for row in run(f"SHOW CREATE TABLE {name}")]
+
+    pg(SCHEMA)
+    original, types = definitions(), pg.answer("SELECT * FROM t").types
+    run("DROP TABLE t CASCADE")
+    for statement in ";\n".join(original).split(";\n"):
+        run(statement)
+    assert (definitions(), pg.answer("SELECT * FROM t").types) == (original, types)
+    run("INSERT INTO t (s) VALUES ('a'), (NULL)")
+    assert run("SELECT n, g FROM t WHERE id = 1") == [(2, 4)]
+    assert run("SELECT * FROM v") == [("a",)]  # NULL sorts last in the view.
+    for values, state in (("'''x', 1", "23514"), ("'A', 1", "23505"), ("'b', 3000000000", "22003")):
+        with pytest.raises(SqlError, match=state):
+            run(f"INSERT INTO t (s, n) VALUES ({values})")
+
+
+def test_a_stored_expression_names_the_extra_that_it_needs(pg, run, monkeypatch):
+    pg("CREATE TABLE t (n bigint CHECK (n > 0))")
+    parse_stored_expression.cache_clear()
+    for name in ("script", "library"):
+        monkeypatch.delitem(sys.modules, f"argosy.sql.parser.postgres.{name}")
+    monkeypatch.setitem(sys.modules, "pgparse", None)
+    assert run("SELECT * FROM t") == []
+    with pytest.raises(SqlError, match="`postgres` extra"):
+        run("INSERT INTO t VALUES (1)")
+
+
+@pytest.mark.parametrize(
+    ("column", "version"),
+    [("n BIGINT", 4), ("n PG_INT4", 5), ("n TEXT[]", 5), ("n BIGINT CHECK (postgres('n > 0'))", 5)],
+)
+def test_new_descriptors_have_a_new_format_and_wait_for_the_cluster_version(run, monkeypatch, column, version):
+    def first_version(_):
+        yield from ()
+        return 1
+
+    engine, statement = run.session.engine, f"CREATE TABLE t ({column})"
+    if version == 5:
+        with monkeypatch.context() as old:
+            old.setattr(engine, "cluster_version", 0)
+            old.setattr(utility, "fetch_cluster_version", first_version)
+            with pytest.raises(SqlError, match="needs cluster version 2"):
+                run(statement)
+    run(statement)
+    assert decode_plain(run.wait(engine.database.get(table_key("t"))))[0] == version

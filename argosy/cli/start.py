@@ -97,6 +97,12 @@ RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
     help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
 )
 @click.option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console at this address.")
+@click.option(
+    "--pg-listen",
+    "pg",
+    metavar="HOST:PORT",
+    help="Serve PostgreSQL's protocol at this address. Unless it is loopback, clients need TLS and a password.",
+)
 @click.option("--etcd-listen", "etcd", metavar="HOST:PORT", help="Serve etcd's v3 API at this address.")
 @click.option(
     "--etcd-advertise",
@@ -150,7 +156,7 @@ def run(
         retention_for(retention_seconds),
         join_seconds=inf,
     )
-    with node_log(log_json) as log, open_listeners(gateway_addresses, insecure or tls_dir is not None) as listeners:
+    with node_log(log_json) as log, open_listeners(gateway_addresses, tls_dir is not None, insecure) as listeners:
         run_gateway = partial(_run_gateway, options, listeners, gateway_addresses, etcd_advertise, log_json, log)
         _run_node(options, seeds, log, run_gateway)
 

@@ -6,6 +6,7 @@ gateway.
 
     process/   the table of protocols, the node's side of the child process, and the child's program
     http/      `--http`: health checks, metrics and the console
+    postgres/  `--pg-listen`: PostgreSQL's protocol
     etcd/      `--etcd-listen`: etcd's v3 API
     rpc/       a server for gRPC and its JSON form
     access/    password logins, and operations with the rights of a user

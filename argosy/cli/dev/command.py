@@ -31,6 +31,13 @@ from argosy.node.transport.address import parse_address
     help="Run the first node on this port and the others on the following ones; 0 picks free ports.",
 )
 @click.option(
+    "--pg-port",
+    "pg",
+    type=click.IntRange(0, PORT_MAX),
+    help="Serve PostgreSQL's protocol on this port and on the following ones. The default is 200 above --port, or "
+    "free ports if those are taken.",
+)
+@click.option(
     "--etcd-port",
     "etcd",
     type=click.IntRange(0, PORT_MAX),

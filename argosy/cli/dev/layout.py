@@ -8,13 +8,15 @@ from pathlib import Path
 
 import click
 
+from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.transport.address import format_address, parse_address
 
 HOST = "127.0.0.1"
 DEFAULT_NODES = 3
 NODES_MAX = 9
 PORT_MAX = 65_535
-HTTP_PORT_OFFSET = 100  # A node serves HTTP this far above its own port, if that port is free.
+# The protocols that a node serves without being asked, this far above its own port if that port is free.
+DEFAULT_PORT_OFFSETS = {"http": 100, "pg": 200}
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,10 +66,20 @@ def _addresses(numbers: list[int], first_port: int, option: str) -> dict[int, st
     return {number: format_address(HOST, port) for number, port in ports.items()}
 
 
-def http_address(plan: NodePlan) -> str:
-    """Return the address of a node's gateway. The cluster should start even if the usual port is taken."""
+def gateway_options(plan: NodePlan) -> list[str]:
+    """Return the options of a node for the protocols that were asked for, and for the installed default ones."""
+    defaults = {
+        name: _default_address(plan, offset)
+        for name, offset in DEFAULT_PORT_OFFSETS.items()
+        if PROTOCOLS[name].is_installed
+    }
+    return [f"{PROTOCOLS[name].option}={address}" for name, address in {**defaults, **plan.gateways}.items()]
+
+
+def _default_address(plan: NodePlan, offset: int) -> str:
+    """Return an address for a node's gateway. The cluster should start even if the usual port is taken."""
     port = parse_address(plan.listen)[1]
-    port = port and port + HTTP_PORT_OFFSET
+    port = port and port + offset
     try:
         _require_free(port)
     except click.ClickException:

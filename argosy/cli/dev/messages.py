@@ -58,6 +58,14 @@ def console_lines(addresses: Sequence[str]) -> list[str]:
     return [f"Console: {first}" + (f" (also at {', '.join(others)})" if others else ""), f"Metrics: {first}metrics"]
 
 
+def postgres_lines(addresses: Sequence[str]) -> list[str]:
+    """Return the URL of the PostgreSQL gateways at these addresses, or how to get them if there are none."""
+    if not addresses:
+        return ["For PostgreSQL clients, run pip install '.[postgres]' in a clone of Argosy."]
+    first, *others = addresses
+    return [f"psql:    psql postgresql://argosy@{first}/argosy" + (f" (also at {', '.join(others)})" if others else "")]
+
+
 def etcd_lines(addresses: Sequence[str]) -> list[str]:
     """Return how to reach the etcd gateways at these addresses, if there are any."""
     return [f"etcd:    etcdctl --endpoints {','.join(addresses)} member list"] if addresses else []

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 import trio
 
 from argosy.cli.dev import messages
-from argosy.cli.dev.layout import NodePlan, http_address, plan_nodes
+from argosy.cli.dev.layout import NodePlan, gateway_options, plan_nodes
 from argosy.cli.support.output import format_count
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.child_process import child_environment
@@ -100,8 +100,7 @@ class Supervisor:
             command = [sys.executable, "-m", "argosy.cli.dev.node", "start", "--log-json"]
             command += [f"--data={plan.directory}", f"--listen={plan.listen}"]
             command += [f"--join={self._nodes[0].address}"] if self._nodes else []
-            command += [f"--http={http_address(plan)}"] if PROTOCOLS["http"].is_installed else []
-            command += [f"{PROTOCOLS[name].option}={address}" for name, address in plan.gateways.items()]
+            command += gateway_options(plan)
             try:
                 process = await trio.lowlevel.open_process(
                     command, env=child_environment(), process_group=0,
@@ -135,6 +134,7 @@ class Supervisor:
             *(f"  node {each.plan.number}   {each.address}   pid {each.process.pid}" for each in nodes),
             "",
             *messages.console_lines(_gateway_addresses(nodes, "http")),
+            *messages.postgres_lines(_gateway_addresses(nodes, "pg")),
             *messages.etcd_lines(_gateway_addresses(nodes, "etcd")),
             "",
             "Use it from another terminal:",

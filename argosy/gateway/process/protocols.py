@@ -8,12 +8,16 @@ from argosy.node.base.errors import NodeError
 
 @dataclass(frozen=True, slots=True)
 class GatewayProtocol:
-    """A protocol with its option of `argosy start`, the module that has its `serve`, and its extra."""
+    """A protocol with its option of `argosy start`, the module that has its `serve`, and its extra.
+
+    With `requires_tls`, --insecure does not permit an address that other machines can reach.
+    """
 
     option: str
     module: str
     extra: str
     libraries: tuple[str, ...]
+    requires_tls: bool = False
 
     @property
     def is_installed(self) -> bool:
@@ -34,4 +38,7 @@ class GatewayProtocol:
 PROTOCOLS = {
     "http": GatewayProtocol("--http", "argosy.gateway.http.server", "http", ("hypercorn", "prometheus_client")),
     "etcd": GatewayProtocol("--etcd-listen", "argosy.gateway.etcd.server", "etcd", ("google.protobuf", "h11", "hpack")),
+    "pg": GatewayProtocol(
+        "--pg-listen", "argosy.gateway.postgres.server", "postgres", ("pgparse", "sqlglot"), requires_tls=True
+    ),
 }

@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from argosy.gateway.base.config import GatewayConfig
-from argosy.gateway.process.protocols import PROTOCOLS
+from argosy.gateway.process.protocols import PROTOCOLS, GatewayProtocol
 from argosy.node.base.child_process import private_descriptor, start_child, stop_child
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import AddressError
@@ -23,23 +23,26 @@ Listeners = dict[str, socket.socket]
 
 
 @contextmanager
-def open_listeners(addresses: Mapping[str, str | None], allow_remote: bool) -> Iterator[Listeners]:
+def open_listeners(addresses: Mapping[str, str | None], has_tls: bool, insecure: bool) -> Iterator[Listeners]:
     """Listen at the address of each protocol that has one. Raises NodeError, also if an extra is not installed."""
     with ExitStack() as stack:
         listeners = {}
         for name, address in addresses.items():
             if address is not None:
                 PROTOCOLS[name].require_installed()
-                listeners[name] = stack.enter_context(_listen(PROTOCOLS[name].option, address, allow_remote))
+                listeners[name] = stack.enter_context(_listen(PROTOCOLS[name], address, has_tls, insecure))
         yield listeners
 
 
-def _listen(option: str, address: str, allow_remote: bool) -> socket.socket:
+def _listen(protocol: GatewayProtocol, address: str, has_tls: bool, insecure: bool) -> socket.socket:
+    allow_remote = has_tls or (insecure and not protocol.requires_tls)
     try:
         return socket.socket(fileno=private_descriptor(open_listening_socket(address, allow_remote).detach()))
     except AddressError as error:
-        reason = str(error).replace(REMOTE_ADVICE, "pass --tls-dir, or --insecure to run without TLS")
-        raise AddressError(f"{option}: {reason}") from error
+        advice = "pass --tls-dir, or --insecure to run without TLS"
+        if protocol.requires_tls:
+            advice = "pass --tls-dir and give each user a password, or listen on 127.0.0.1; --insecure does not apply"
+        raise AddressError(f"{protocol.option}: {str(error).replace(REMOTE_ADVICE, advice)}") from error
 
 
 def local_address(bound: str) -> str:

@@ -1,0 +1,17 @@
+"""`--pg-listen`: version 3.0 of PostgreSQL's protocol, in front of `argosy.sql.postgres`.
+
+The drivers, under trio:
+
+- `server`: accepts connections, and holds what they share.
+- `connection`: one logged-in client, with its timers and its cancellation.
+- `login`: the startup of a connection, up to the proof of its password.
+- `channel`: a socket with optional TLS.
+
+The logic, without I/O:
+
+- `backend`: the state of a connection. It answers messages, and repeats them after a conflict.
+- `formats`: the parameters and rows of a statement, as text or binary.
+- `scram`: the server's side of SCRAM-SHA-256.
+- `framing`: cuts the input into messages, within the limits on memory.
+- `frontend_messages`, `backend_messages`: the contents of the messages from and to the client.
+"""

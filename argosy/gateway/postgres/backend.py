@@ -1,0 +1,394 @@
+"""The state of a connection after its login: the simple and extended query protocols, and COPY.
+
+A *step* is a message, or one statement of a Query. Answers are buffered until the protocol requires them to be sent.
+While no answer of a transaction has left, the client cannot have acted on one, so a conflict is handled by discarding
+the answers and repeating the steps.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from typing import Any, Final, Protocol
+
+from argosy.gateway.postgres import backend_messages as out
+from argosy.gateway.postgres import framing
+from argosy.gateway.postgres import frontend_messages as frontend
+from argosy.gateway.postgres.formats import Formats, RowFormat, expand_codes
+from argosy.gateway.postgres.framing import Message, MessageQueue
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.encodings import decode_text, find_encoding
+from argosy.sql.postgres.copying import CopyIn, CopyOut
+from argosy.sql.postgres.session import Portal, PostgresSession
+
+OUTPUT_BYTES: Final = 64 << 10  # More answers than this are sent, after which a conflict is reported.
+REPLAY_BYTES_MAX: Final = 4 << 20  # the messages of a transaction that are kept for a retry
+STEPS_PER_TURN: Final = 32  # After so many steps, other connections run.
+
+# The steps into which a Query is divided.
+_STATEMENT: Final = -1
+_END_OF_QUERY: Final = -2
+_READY: Final = -3  # It cleans up after an error that has nothing left to skip.
+_ENDINGS: Final = (framing.SYNC, _END_OF_QUERY)
+_COPY_MESSAGES: Final = (framing.COPY_DATA, framing.COPY_DONE, framing.COPY_FAIL)
+_TIMED: Final = (framing.PARSE, framing.EXECUTE, _STATEMENT)
+
+
+class Link(Protocol):
+    """The effects of a backend, which its driver performs."""
+
+    def send(self, data: bytearray) -> Coro[None]:
+        """Take output at once, and then wait until the client has room for more."""
+
+    def set_statement_timer(self, seconds: float) -> None:
+        """Cancel the running statement after `seconds`. With 0, stop the timer."""
+
+    def log_internal_error(self, error: Exception) -> None:
+        """Record a fault of the server."""
+
+
+class Backend:
+    """A connection's protocol state. The driver feeds `input`, and runs `process` whenever `has_work` is true.
+
+    1. Only one `process` runs at a time. If `interrupt` returns True, the driver closes it and starts another.
+    2. `is_ready` is true from a ReadyForQuery until the next message.
+    3. Once `is_closed` is set, the driver ends the connection.
+    """
+
+    def __init__(self, session: PostgresSession, link: Link) -> None:
+        self.input = MessageQueue()
+        self.is_ready = self.is_closed = False
+        self._session, self._link, self._formats = session, link, Formats(session)
+        self._output = bytearray()
+        self._must_flush = False
+        self._steps: deque[Message] = deque()  # They come before `input`.
+        self._running: int | None = None  # the kind of the step in progress
+        self._interruption: SqlError | None = None
+        self._is_timed = False
+        self._skips_to_sync = False
+        self._copy: Portal | None = None  # a COPY FROM that waits for data
+        self._replay: list[Message] | None = None  # the steps of the transaction, while they can be repeated
+        self._replay_position = self._replay_bytes = 0  # where their answers start, and their size
+        self._handlers: dict[int, Callable[[Any], Coro[None] | None]] = {
+            framing.QUERY: self._query,
+            _STATEMENT: self._statement,
+            _END_OF_QUERY: self._sync,
+            _READY: self._sync,
+            framing.PARSE: self._parse,
+            framing.BIND: self._bind,
+            framing.DESCRIBE: self._describe,
+            framing.EXECUTE: self._execute,
+            framing.CLOSE: self._close,
+            framing.FLUSH: self._request_flush,
+            framing.SYNC: self._sync,
+            framing.FUNCTION_CALL: self._function_call,
+            framing.COPY_DATA: self._copy_data,
+            framing.COPY_DONE: self._copy_done,
+            framing.COPY_FAIL: self._copy_fail,
+        }
+
+    def greeting(self, key: bytes) -> bytearray:
+        """Return the messages that complete the login. `key` is what a CancelRequest must present."""
+        self._output += out.authentication(out.AUTHENTICATION_OK) + out.message(b"K", key)
+        self._write_ready()
+        return self._take_output()
+
+    def farewell(self, error: SqlError) -> bytearray:
+        """Close the backend, and return the last messages, which tell the client why."""
+        self.is_closed = True
+        return self._take_output() + out.error_response(error, "FATAL", self._formats.encoding)
+
+    @property
+    def has_work(self) -> bool:
+        """Whether `process` has something to do."""
+        return not self.is_closed and bool(self.input.messages or self._interruption)
+
+    def interrupt(self, error: SqlError) -> bool:
+        """Let the running statement fail. Returns False if there is none, or if it is too late for that."""
+        if (self._running is None and self._copy is None) or not self._session.interrupt(error):
+            return False
+        self._interruption = error
+        return True
+
+    def process(self) -> Coro[None]:
+        """Answer all messages that have arrived."""
+        if self._interruption is not None:
+            error, self._interruption = self._interruption, None
+            self._report(error)
+            yield from self._flush()
+        steps, queue, count = self._steps, self.input, 0
+        while not self.is_closed:
+            if steps and self._copy is None:
+                step = steps.popleft()
+            elif queue.messages:
+                step = queue.take()
+            else:
+                return
+            if self._accepts(*step):
+                try:
+                    if (waiting := self._start(step)) is not None:
+                        yield from waiting
+                except Exception as error:
+                    yield from self._recover(error)
+                self._running = None
+                if self._is_timed and self._copy is None:
+                    self._set_timer(0.0)
+            if self._must_flush or len(self._output) > OUTPUT_BYTES:
+                yield from self._flush()
+            count += 1
+            if not count % STEPS_PER_TURN:
+                yield Sleep(0.0)
+
+    def _accepts(self, kind: int, body: Any) -> bool:
+        """Return whether a step is to be run in the present state. Some others end the connection."""
+        if kind == framing.TERMINATE:
+            self.is_closed = True
+        elif kind == framing.INVALID:
+            self._end_with(body)
+        elif self._copy is None:
+            # A client keeps sending data until it notices that its COPY has failed.
+            return kind not in _COPY_MESSAGES and (kind == framing.SYNC or not self._skips_to_sync)
+        elif kind in _COPY_MESSAGES:
+            return True
+        elif kind not in (framing.FLUSH, framing.SYNC):  # A client may send these before it knows of the COPY.
+            self._end_with(SqlError("08P01", f"unexpected message type 0x{kind:02X} during COPY from stdin"))
+        return False
+
+    def _end_with(self, error: SqlError) -> None:
+        self._output, self._must_flush = self.farewell(error), True
+
+    def _start(self, step: Message) -> Coro[None] | None:
+        """Run a step. Returns the coroutine of the rest if it may have to wait."""
+        kind, body = step
+        session = self._session
+        self._running, self.is_ready = kind, False
+        if isinstance(body, SqlError):
+            raise body
+        if session.mark():
+            self._replay, self._replay_position, self._replay_bytes = [], len(self._output), 0
+        if self._replay is not None and kind != framing.QUERY:
+            self._replay.append(step)
+            self._replay_bytes += len(body[0].text if kind == _STATEMENT else body)
+            if self._replay_bytes > REPLAY_BYTES_MAX:
+                self._replay = None
+        if kind in _TIMED and session.statement_timeout:
+            self._set_timer(session.statement_timeout)
+        return self._handlers[kind](body)
+
+    def _set_timer(self, seconds: float) -> None:
+        self._is_timed = bool(seconds)
+        self._link.set_statement_timer(seconds)
+
+    # -- Output and errors -------------------------------------------------------------------------------------------
+
+    def _take_output(self) -> bytearray:
+        output, self._output = self._output, bytearray()
+        self._must_flush, self._replay = False, None
+        self._session.sent()
+        return output
+
+    def _flush(self) -> Coro[None]:
+        return self._link.send(self._take_output())
+
+    def _request_flush(self, _: bytes) -> None:
+        self._must_flush = bool(self._output)
+
+    def _write_notices(self) -> None:
+        for each in self._session.notices:
+            self._output += out.notice_response(each.severity, each.state, each.message, self._formats.encoding)
+        self._session.notices.clear()
+
+    def _write_ready(self) -> None:
+        session, formats = self._session, self._formats
+        if session.notices:
+            self._write_notices()
+        if changed := session.changed_parameters():
+            if "client_encoding" in changed:
+                formats.encoding = find_encoding(changed["client_encoding"])
+            self._output += out.parameter_status(changed, formats.encoding)
+        self._output += out.READY_FOR_QUERY[session.status]
+        self._must_flush = self.is_ready = True
+
+    def _recover(self, raised: Exception) -> Coro[None]:
+        """Repeat the transaction after a conflict if that is possible, and otherwise report the error."""
+        error, replay = self._to_sql_error(raised), self._replay
+        try:
+            if error.state == "40001" and replay is not None and (yield from self._session.retry()):
+                del self._output[self._replay_position :]
+                self._steps.extendleft(reversed(replay))
+                self._replay, self._replay_bytes = [], 0
+                return
+        except Exception as later:
+            error = self._to_sql_error(later)
+        self._report(error)
+
+    def _to_sql_error(self, error: Exception) -> SqlError:
+        if isinstance(error, SqlError):
+            return error
+        if isinstance(error, RecursionError):
+            return SqlError("54001", "stack depth limit exceeded", hint="nest the statement or its values less deeply")
+        if isinstance(error, MemoryError):
+            return SqlError("53200", "out of memory")
+        self._link.log_internal_error(error)
+        return SqlError("XX000", f"internal error: {error!r:.300}", hint="the node's log shows where it happened")
+
+    def _report(self, error: SqlError) -> None:
+        """Send an error, and skip the rest of the Query, or everything before the next Sync."""
+        kind, steps = self._running, self._steps
+        self._session.fail()
+        self._write_notices()
+        self._output += out.error_response(error, encoding=self._formats.encoding)
+        self._running = self._copy = self._replay = None
+        self._set_timer(0.0)
+        if kind == _READY:
+            self._write_ready()
+        elif kind in (framing.QUERY, framing.FUNCTION_CALL, *_ENDINGS):
+            self._skips_to_sync = False
+            steps.appendleft((_READY, b""))
+        elif kind == _STATEMENT or (steps and kind in (None, *_COPY_MESSAGES)):
+            while steps[0][0] != _END_OF_QUERY:
+                steps.popleft()
+        else:
+            self._skips_to_sync = self._must_flush = True
+
+    # -- The simple protocol -----------------------------------------------------------------------------------------
+
+    def _text(self, data: bytes) -> str:
+        return decode_text(data, self._formats.encoding) if data else ""
+
+    def _query(self, body: bytes) -> None:
+        statements = self._session.parse(self._text(frontend.read_string(body)))
+        self._steps.appendleft((_END_OF_QUERY, b""))
+        if not statements:
+            self._output += out.EMPTY_QUERY
+            self._replay = None
+        self._steps.extendleft([(_STATEMENT, (each, not index)) for index, each in enumerate(reversed(statements))])
+
+    def _statement(self, body: tuple[Any, bool]) -> Coro[None]:
+        statement, is_last = body
+        portal = self._session.open(statement)
+        return self._run_portal(portal, 0, is_last, is_simple=True)
+
+    def _function_call(self, _: bytes) -> None:
+        raise SqlError("0A000", "the FunctionCall message is not supported", hint="call the function with SELECT")
+
+    def _sync(self, _: bytes) -> Coro[None] | None:
+        self._skips_to_sync = False
+        if self._session.needs_sync:
+            return self._commit_and_write_ready()
+        self._write_ready()
+        return None
+
+    def _commit_and_write_ready(self) -> Coro[None]:
+        yield from self._session.sync()
+        self._write_ready()
+
+    # -- The extended protocol ---------------------------------------------------------------------------------------
+
+    def _parse(self, body: bytes) -> Coro[None]:
+        name, text, type_oids = frontend.read_parse(body)
+        yield from self._session.prepare(self._text(name), self._text(text), type_oids)
+        self._output += out.PARSE_COMPLETE
+
+    def _bind(self, body: bytes) -> None:
+        name, statement, parameter_codes, values, result_codes = frontend.read_bind(body)
+        prepared = self._session.statement(self._text(statement))
+        parameters = self._formats.parameters(prepared.parameter_types, parameter_codes, values)
+        if prepared.columns is not None and result_codes not in ((), (0,), (1,)):
+            expand_codes(result_codes, len(prepared.columns), "columns")
+        self._session.bind(self._text(name), prepared, parameters).formats = result_codes
+        self._output += out.BIND_COMPLETE
+
+    def _describe(self, body: bytes) -> None:
+        is_portal, name = frontend.read_target(body)
+        if is_portal:
+            rows = self._row_format(self._session.portal(self._text(name)))
+        else:
+            prepared = self._session.statement(self._text(name))
+            rows = None if prepared.columns is None else self._formats.rows(prepared.columns, prepared.column_types, ())
+            self._output += out.parameter_description(prepared.parameter_oids)
+        self._output += out.NO_DATA if rows is None else rows.description
+
+    def _execute(self, body: bytes) -> Coro[None]:
+        name, limit = frontend.read_execute(body)
+        following = self._steps or self.input.messages
+        is_last = bool(following) and following[0][0] == framing.SYNC
+        return self._run_portal(self._session.portal(self._text(name)), limit, is_last, is_simple=False)
+
+    def _close(self, body: bytes) -> None:
+        is_portal, name = frontend.read_target(body)
+        (self._session.close_portal if is_portal else self._session.close_statement)(self._text(name))
+        self._output += out.CLOSE_COMPLETE
+
+    # -- Results -----------------------------------------------------------------------------------------------------
+
+    def _row_format(self, portal: Portal) -> RowFormat | None:
+        if portal.columns is None:
+            return None
+        codes = (int(portal.binary),) if portal.formats is None else portal.formats
+        return self._formats.rows(portal.columns, portal.column_types, codes)
+
+    def _run_portal(self, portal: Portal, limit: int, is_last: bool, is_simple: bool) -> Coro[None]:
+        """Send up to `limit` rows of a portal, or all if that is 0."""
+        if portal.is_empty:
+            self._output += out.EMPTY_QUERY
+            return
+        session, count = self._session, 0
+        rows = yield from session.execute(portal, limit, is_last)
+        if (copy := portal.copy) is None:
+            row_format = self._row_format(portal)
+            encode = row_format.encode if row_format else bytes
+            self._output += row_format.description if row_format and is_simple else b""
+        elif isinstance(copy, CopyIn):
+            self._output += out.copy_response(b"G", copy.binary, copy.column_count)
+            self._copy, self._must_flush = portal, True
+            return
+        else:
+            self._output += out.copy_response(b"H", copy.binary, copy.column_count) + self._copy_message(
+                copy, copy.header()
+            )
+            encode, limit = lambda row: self._copy_message(copy, *copy.encode([row])), 0
+        while True:
+            for row in rows:
+                self._output += encode(row)
+                if len(self._output) > OUTPUT_BYTES:
+                    yield from self._flush()
+                    yield Sleep(0.0)
+            count += len(rows)
+            if portal.done or (limit and count >= limit):
+                break
+            rows = yield from session.execute(portal, limit and limit - count, is_last)
+        if isinstance(copy, CopyOut):
+            self._output += self._copy_message(copy, copy.trailer()) + out.COPY_DONE
+        if not portal.done:
+            self._output += out.PORTAL_SUSPENDED
+            return
+        if is_simple and is_last and session.needs_sync:  # A client takes the last tag to mean that all is committed.
+            yield from session.sync()
+        self._write_complete(portal, count)
+
+    def _write_complete(self, portal: Portal, count: int) -> None:
+        if self._session.notices:
+            self._write_notices()
+        self._output += out.command_complete(portal.tag(count))
+
+    # -- COPY --------------------------------------------------------------------------------------------------------
+
+    def _copy_message(self, copy: CopyOut, data: bytes) -> bytes:
+        return data and out.message(b"d", data if copy.binary else self._formats.copy_output(data))
+
+    def _copy_data(self, data: bytes) -> Coro[None]:
+        portal, self._replay = self._copy, None
+        assert portal is not None and portal.copy is not None, "CopyData is accepted only during a COPY"
+        return self._session.copy_data(portal, data if portal.copy.binary else self._formats.copy_input(data))
+
+    def _copy_done(self, _: bytes) -> Coro[None]:
+        portal, session, self._replay = self._copy, self._session, None
+        assert portal is not None, "CopyDone is accepted only during a COPY"
+        yield from session.copy_done(portal)
+        if self._steps and self._steps[0][0] == _END_OF_QUERY and session.needs_sync:
+            yield from session.sync()
+        self._copy = None
+        self._write_complete(portal, 0)
+
+    def _copy_fail(self, body: bytes) -> None:
+        raise SqlError("57014", f"COPY from stdin failed: {self._text(frontend.read_string(body))[:1_000]}")

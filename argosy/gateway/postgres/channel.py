@@ -1,0 +1,98 @@
+"""A client's socket, with optional TLS.
+
+Trio's streams pass through the scheduler in each call, and only a task can use them. Here a coroutine of the SQL engine
+writes its answer directly, so a request wakes its connection's task only once.
+"""
+
+import socket
+from contextlib import suppress
+from typing import Final
+
+import trio
+
+from argosy.node.base.errors import Malformed
+from argosy.node.transport.tls import TlsPipe
+
+READ_BYTES: Final = 64 << 10
+
+
+class Disconnected(Exception):
+    """The client has closed its connection, or the connection has failed."""
+
+
+class Channel:
+    """A connection. `unsent` holds the output that the kernel has not taken. After a failure, output is dropped."""
+
+    def __init__(self, accepted: socket.socket, host: str) -> None:
+        self.host = host
+        self.tls: TlsPipe | None = None
+        self.unsent = bytearray()
+        self.is_broken = False
+        self._socket = accepted
+        accepted.setblocking(False)
+        with suppress(OSError):
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+
+    async def receive(self) -> bytes:
+        """Return some input. Raises Disconnected."""
+        while True:
+            await trio.lowlevel.wait_readable(self._socket)
+            try:
+                data = self._socket.recv(READ_BYTES)
+            except BlockingIOError:
+                continue
+            except OSError as error:
+                raise Disconnected from error
+            if not data:
+                raise Disconnected
+            if self.tls is None or (data := self.decrypt(data)):
+                return data
+
+    def decrypt(self, data: bytes) -> bytes:
+        """Return the plaintext that these bytes complete, and answer the TLS handshake. Raises Disconnected."""
+        assert self.tls is not None, "only a connection with TLS decrypts"
+        try:
+            return self.tls.receive(data)
+        except Malformed as error:
+            self._transmit(self.tls.outgoing())
+            self.is_broken = True
+            raise Disconnected from error
+        finally:
+            self._transmit(self.tls.outgoing())
+
+    def write(self, data: bytes | bytearray) -> None:
+        """Send as much as is possible without waiting, and keep the rest for `drain`."""
+        if self.tls is None:
+            self._transmit(data)
+        elif self.tls.established and not self.is_broken:
+            self.tls.send(bytes(data))
+            self._transmit(self.tls.outgoing())
+
+    def _transmit(self, data: bytes | bytearray) -> None:
+        if self.unsent:
+            self.unsent += data
+        elif data and (count := self._send(data)) < len(data):
+            self.unsent += data[count:]
+
+    def _send(self, data: bytes | bytearray) -> int:
+        """Return the number of bytes that need not be sent again."""
+        try:
+            return len(data) if self.is_broken else self._socket.send(data)
+        except BlockingIOError:
+            return 0
+        except OSError:
+            self.is_broken = True
+            return len(data)
+
+    async def drain(self) -> None:
+        """Wait until all output is sent."""
+        while self.unsent:
+            await trio.lowlevel.wait_writable(self._socket)
+            del self.unsent[: self._send(self.unsent)]
+
+    def close(self) -> None:
+        """Close the socket, on which no task may be waiting."""
+        self.is_broken = True
+        trio.lowlevel.notify_closing(self._socket)
+        self._socket.close()

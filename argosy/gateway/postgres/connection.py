@@ -1,0 +1,229 @@
+"""The driver of one logged-in client.
+
+The connection's task only reads. The backend runs as a coroutine on the gateway's connection to the cluster, and writes
+its answers itself. The task therefore notices a disconnection while a statement runs.
+"""
+
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from math import inf
+from pathlib import Path
+from typing import Any, Final
+
+import trio
+
+from argosy.gateway.access.logins import Logins
+from argosy.gateway.base.context import Gateway
+from argosy.gateway.postgres.backend import Backend
+from argosy.gateway.postgres.channel import Channel, Disconnected
+from argosy.gateway.postgres.login import Client
+from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.sql.base.errors import SqlError
+from argosy.sql.postgres.session import PostgresSession
+from argosy.txn.access.acting import act_as
+
+READ_AHEAD_BYTES: Final = 256 << 10  # With so much input unanswered, the connection is not read.
+INPUT_BYTES_MAX: Final = 256 << 20  # With so much input in all connections, large messages are refused.
+LINGER_SECONDS: Final = 0.5  # for the statements of a client that has left without waiting for their answers
+COMMIT_SECONDS_MAX: Final = 60.0  # for a commit that was under way then
+TRACEBACK_FRAMES: Final = 8
+
+
+@dataclass(slots=True)
+class Shared:
+    """The state that all connections of a listener share. `input_bytes` is the memory of their unanswered messages."""
+
+    gateway: Gateway
+    logins: Logins
+    input_bytes: int = 0
+
+    def log_internal_error(self, error: Exception) -> None:
+        """Log where an error was raised. Its message is left out, because it may quote a statement or a value."""
+        frames = reversed(traceback.extract_tb(error.__traceback__)[-TRACEBACK_FRAMES:])
+        where = " < ".join(f"{'/'.join(Path(each.filename).parts[-2:])}:{each.lineno}" for each in frames)
+        self.gateway.log.error("internal error in a PostgreSQL connection", why=type(error).__name__, where=where)
+
+
+class Connection:
+    """A client with its session. It is the `Link` of its backend. `key` authorizes a CancelRequest."""
+
+    def __init__(self, shared: Shared, channel: Channel, client: Client, session: PostgresSession, key: bytes) -> None:
+        self.key = key
+        self.log_internal_error = shared.log_internal_error
+        self._shared, self._channel, self._client, self._session = shared, channel, client, session
+        self._backend = Backend(session, self)
+        self._nursery: trio.Nursery | None = None  # It is set while the client is served.
+        self._worker: Coro[None] | None = None  # the coroutine that runs the backend
+        self._progress: trio.Event | None = None  # A waiting task sets it up, and the worker sets it.
+        self._drained: Signal | None = None  # It exists while a task sends what the client had no room for.
+        self._timer, self._deadline = trio.CancelScope(), inf
+        self._on_timeout: Callable[[], Any] | None = None
+        self._counted_bytes = 0
+        self._rules: object = None  # the access rules that last admitted the client
+
+    async def serve(self) -> None:
+        """Serve the client until it leaves or is sent away."""
+        try:
+            async with trio.open_nursery() as nursery:
+                self._nursery = nursery
+                nursery.start_soon(self._run_timer)
+                self._channel.write(self._backend.greeting(self.key))
+                with suppress(Disconnected):
+                    await self._read()
+                await self._wait_for_worker(LINGER_SECONDS)
+                nursery.cancel_scope.cancel()
+            self._nursery, self._backend.is_closed = None, True
+            self._wake_worker()
+            if not self._backend.interrupt(SqlError("08006", "connection to client lost")):
+                await self._wait_for_worker(COMMIT_SECONDS_MAX)
+        except trio.Cancelled:
+            self.terminate(SqlError("57P01", "terminating connection because the server is shutting down"))
+            raise
+        finally:
+            self._nursery = None
+            self._stop_worker()
+            self._shared.input_bytes -= self._counted_bytes
+            self._shared.gateway.runner.spawn(self._as_user(self._session.close()))
+
+    def terminate(self, error: SqlError) -> None:
+        """End the connection, and tell the client why."""
+        if not self._backend.is_closed:
+            self._channel.write(self._backend.farewell(error))
+        self._end()
+
+    def cancel(self, reason: str = "user request") -> None:
+        """Cancel the running statement, unless it is committing."""
+        if self._backend.interrupt(SqlError("57014", f"canceling statement due to {reason}")):
+            self._stop_worker()
+            self._start_worker()
+
+    def check_access(self) -> None:
+        """End the connection if the access rules no longer admit its client."""
+        rules = self._shared.logins.latest_rules
+        if rules is not self._rules:
+            self._rules = rules
+            if not self._client.is_admitted_by(rules):
+                change = "access control was enabled" if self._client.user is None else "its user was removed"
+                self.terminate(SqlError("28000", f"terminating connection because {change}"))
+
+    def _end(self) -> None:
+        if self._nursery is not None:
+            self._nursery.cancel_scope.cancel()
+
+    # -- Input -------------------------------------------------------------------------------------------------------
+
+    async def _read(self) -> None:
+        shared, queue, data = self._shared, self._backend.input, self._client.unread
+        self._start_idle_timer()
+        while True:
+            queue.feed(data, shared.input_bytes < INPUT_BYTES_MAX)
+            self._count_input()
+            self.check_access()
+            self._start_worker()
+            while queue.messages and queue.size > READ_AHEAD_BYTES:
+                await self._wait_for_progress()
+            data = await self._channel.receive()
+
+    def _count_input(self) -> None:
+        size = self._backend.input.size
+        self._shared.input_bytes += size - self._counted_bytes
+        self._counted_bytes = size
+
+    async def _wait_for_progress(self) -> None:
+        self._progress = trio.Event()
+        await self._progress.wait()
+
+    async def _wait_for_worker(self, seconds: float) -> None:
+        with trio.move_on_after(seconds):
+            while self._worker is not None:
+                await self._wait_for_progress()
+
+    # -- The worker --------------------------------------------------------------------------------------------------
+
+    def _as_user(self, coroutine: Coro[None]) -> Coro[None]:
+        return coroutine if self._client.user is None else act_as(self._client.name, coroutine)
+
+    def _start_worker(self) -> None:
+        if self._worker is None and self._backend.has_work:
+            if self._backend.is_ready and self._on_timeout is not None:
+                self._set_timer(inf, None)
+            self._worker = self._work()
+            self._shared.gateway.runner.spawn(self._as_user(self._worker))
+
+    def _stop_worker(self) -> None:
+        worker, self._worker = self._worker, None
+        try:
+            if worker is not None:
+                worker.close()
+        except Exception as error:  # The caller may be the task of another connection.
+            self.log_internal_error(error)
+
+    def _work(self) -> Coro[None]:
+        try:
+            yield from self._backend.process()
+            self._start_idle_timer()
+        except Exception as error:
+            self.log_internal_error(error)
+            self.terminate(SqlError("XX000", "terminating connection after an internal error"))
+        self._worker = None
+        self._count_input()
+        if self._backend.is_closed:
+            self._end()
+        if self._progress is not None:
+            self._progress.set()
+
+    # -- Output ------------------------------------------------------------------------------------------------------
+
+    def send(self, data: bytearray) -> Coro[None]:
+        """Send output, and wait until the kernel has taken all of it."""
+        channel = self._channel
+        channel.write(data)
+        if channel.is_broken:
+            self._end()
+        elif channel.unsent and self._nursery is not None:
+            if self._drained is None:
+                self._drained = Signal()
+                self._nursery.start_soon(self._drain)
+            yield from Wait(self._drained)
+
+    async def _drain(self) -> None:
+        await self._channel.drain()
+        self._wake_worker()
+
+    def _wake_worker(self) -> None:
+        drained, self._drained = self._drained, None
+        if drained is not None:
+            self._shared.gateway.runner.spawn(_set_signal(drained))
+
+    # -- Timeouts ----------------------------------------------------------------------------------------------------
+
+    def set_statement_timer(self, seconds: float) -> None:
+        """Cancel the running statement after `seconds`. With 0, stop the timer."""
+        self._set_timer(seconds or inf, (lambda: self.cancel("statement timeout")) if seconds else None)
+
+    def _start_idle_timer(self) -> None:
+        if self._backend.is_ready and (timeout := self._session.idle_timeout()) is not None:
+            self._set_timer(timeout[0], lambda: self.terminate(timeout[1]))
+
+    def _set_timer(self, seconds: float, on_timeout: Callable[[], Any] | None) -> None:
+        self._on_timeout = on_timeout
+        self._deadline = self._timer.deadline = trio.current_time() + seconds
+
+    async def _run_timer(self) -> None:
+        while True:
+            with self._timer:
+                await trio.sleep_forever()
+            self._timer = trio.CancelScope(deadline=self._deadline)
+            # The timer may have been set again since it expired.
+            if self._on_timeout is not None and self._deadline <= trio.current_time():
+                on_timeout, self._timer = self._on_timeout, trio.CancelScope()
+                self._set_timer(inf, None)
+                on_timeout()
+
+
+def _set_signal(signal: Signal) -> Coro[None]:
+    """Set a signal from a coroutine, because only then does its waiter wake at once."""
+    signal.set()
+    yield from ()

@@ -1,0 +1,120 @@
+"""The parameters and rows of statements, as text (format 0) or binary (format 1)."""
+
+import struct
+from collections.abc import Callable, Sequence
+from typing import Any, Final, NamedTuple
+
+from argosy.gateway.postgres.backend_messages import row_description
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.binary import NULL_FIELD, Decoder, Encoder, binary_decoder, binary_encoder
+from argosy.sql.base.postgres.encodings import UTF8, decode_text, encode_text
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.postgres.session import PostgresSession
+
+CACHED_COLUMNS_MAX: Final = 4_096  # the parameters and columns of all statements in one connection's cache
+_ROW_HEADER, _LENGTH = struct.Struct("!ciH").pack, struct.Struct("!i").pack
+
+Codes = tuple[int, ...]
+Types = tuple[TypeInfo, ...]
+
+
+class RowFormat(NamedTuple):
+    """The RowDescription of a result, and the function that returns the DataRow of a row."""
+
+    description: bytes
+    encode: Callable[[Sequence[Any]], bytes]
+
+
+def expand_codes(codes: Codes, count: int, what: str) -> Codes:
+    """Return a format code for each of `count` parameters or columns. Raises 08P01 or 22023."""
+    if max(codes, default=0) > 1:
+        raise SqlError("22023", f"unsupported format code: {max(codes)}")
+    if len(codes) < 2:
+        return (codes or (0,)) * count
+    if len(codes) != count:
+        raise SqlError("08P01", f"bind message has {len(codes)} formats but the statement has {count} {what}")
+    return codes
+
+
+def _row_encoder(encoders: list[Encoder]) -> Callable[[Sequence[Any]], bytes]:
+    def encode_row(row: Sequence[Any]) -> bytes:
+        parts = []
+        for encode, value in zip(encoders, row, strict=True):
+            if value is None:
+                parts.append(NULL_FIELD)
+            else:
+                data = encode(value)
+                parts += _LENGTH(len(data)), data
+        body = b"".join(parts)
+        return _ROW_HEADER(b"D", len(body) + 6, len(row)) + body
+
+    return encode_row
+
+
+class Formats:
+    """The conversions of one connection, cached for as long as the settings that affect them stay the same."""
+
+    def __init__(self, session: PostgresSession) -> None:
+        self.encoding = UTF8
+        self._session = session
+        self._style: Any = None
+        self._decoders: dict[tuple[Types, Codes], list[Decoder]] = {}
+        self._rows: dict[tuple[tuple[str, ...], Types, Codes], RowFormat] = {}
+        self._cached_columns = 0
+
+    def _drop_stale(self) -> None:
+        style = self._session.text_style, self.encoding
+        if style != self._style or self._cached_columns > CACHED_COLUMNS_MAX:
+            self._style, self._decoders, self._rows, self._cached_columns = style, {}, {}, 0
+
+    def parameters(self, types: Types, codes: Codes, values: list[bytes | None]) -> tuple[Any, ...]:
+        """Decode the values of a Bind. Raises SqlError."""
+        if len(values) != len(types):
+            message = f"bind message supplies {len(values)} parameters, but prepared statement requires {len(types)}"
+            raise SqlError("08P01", message)
+        if not values:
+            return ()
+        self._drop_stale()
+        decoders = self._decoders.get((types, codes))
+        if decoders is None:
+            pairs = list(zip(types, expand_codes(codes, len(types), "parameters"), strict=True))
+            distinct = {pair: self._decoder(*pair) for pair in set(pairs)}
+            decoders = self._decoders[types, codes] = [distinct[pair] for pair in pairs]
+            self._cached_columns += len(types)
+        return tuple([None if data is None else decode(data) for decode, data in zip(decoders, values, strict=True)])
+
+    def rows(self, names: tuple[str, ...], types: Types, codes: Codes) -> RowFormat:
+        """Return the format of a result. Raises SqlError."""
+        self._drop_stale()
+        found = self._rows.get((names, types, codes))
+        if found is None:
+            expanded = expand_codes(codes, len(types), "columns")
+            encode = _row_encoder(list(map(self._encoder, types, expanded)))
+            found = RowFormat(row_description(names, types, expanded, self.encoding), encode)
+            self._rows[names, types, codes] = found
+            self._cached_columns += len(types) + 1
+        return found
+
+    def _decoder(self, info: TypeInfo, code: int) -> Decoder:
+        encoding = self.encoding
+        if code:
+            return binary_decoder(info, encoding)
+        read = self._session.text_decoder(info)
+        return lambda data: read(decode_text(data, encoding))
+
+    def _encoder(self, info: TypeInfo, code: int) -> Encoder:
+        encoding = self.encoding
+        if code:
+            return binary_encoder(info, encoding)
+        write = self._session.text_encoder(info)
+        if encoding.codec == UTF8.codec:
+            return lambda value: write(value).encode()
+        return lambda value: encode_text(write(value), encoding)
+
+    def copy_input(self, data: bytes) -> bytes:
+        """Convert a piece of a text COPY to UTF-8. All other encodings have one byte for each character."""
+        return data if self.encoding.codec == UTF8.codec else decode_text(data, self.encoding).encode()
+
+    def copy_output(self, line: bytes) -> bytes:
+        """Convert a line of a text COPY from UTF-8."""
+        return line if self.encoding.codec == UTF8.codec else encode_text(line.decode(), self.encoding)

@@ -1,0 +1,92 @@
+"""Division of a client's input into messages, each of which has a type byte and a length."""
+
+import struct
+from collections import deque
+from typing import Any, Final
+
+from argosy.sql.base.errors import SqlError
+
+MESSAGE_BYTES_MAX: Final = 32 << 20
+SMALL_MESSAGE_BYTES: Final = 256 << 10  # Such a message is accepted however much memory other connections hold.
+MESSAGE_OVERHEAD_BYTES: Final = 100  # the memory of a queued message, besides its body
+
+QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, FLUSH, SYNC, FUNCTION_CALL, TERMINATE = b"QPBDECHSFX"
+COPY_DATA, COPY_DONE, COPY_FAIL = b"dcf"
+INVALID: Final = 0  # It stands for input after which the next message cannot be found.
+_KINDS: Final = frozenset(b"QPBDECHSFXdcf")
+HEADER: Final = struct.Struct("!Bi")
+
+# The type, and the body. A message that was refused has its SqlError in place of the body.
+Message = tuple[int, Any]
+
+
+class MessageQueue:
+    """The messages that have arrived and are not answered yet. `size` is their memory, with an incomplete one's."""
+
+    def __init__(self) -> None:
+        self.messages: deque[Message] = deque()
+        self._queued_bytes = 0
+        self._parts: list[bytes] = []  # the start of the next message
+        self._part_bytes = 0
+        self._needed = 0  # `_parts` is not looked at before it has this many bytes.
+        self._discarding: float = 0  # the bytes of a refused message that are still to come
+
+    @property
+    def size(self) -> int:
+        """The bytes that the queue holds."""
+        return self._queued_bytes + self._part_bytes
+
+    def feed(self, data: bytes, has_memory: bool = True) -> None:
+        """Queue the messages that `data` completes. Without `has_memory`, a large message is refused."""
+        if self._discarding:
+            count = int(min(self._discarding, len(data)))
+            data, self._discarding = data[count:], self._discarding - count
+        if self._parts:
+            self._parts.append(data)
+            self._part_bytes += len(data)
+            if self._part_bytes < self._needed and (has_memory or self._needed <= SMALL_MESSAGE_BYTES):
+                return
+            data, self._parts, self._part_bytes = b"".join(self._parts), [], 0
+        position, size, self._needed = 0, len(data), 0
+        while position + HEADER.size <= size:
+            kind, length = HEADER.unpack_from(data, position)
+            end = position + 1 + length
+            if kind not in _KINDS or length < 4:
+                problem = f"message length {length}" if kind in _KINDS else f"frontend message type {kind}"
+                self.messages.append((INVALID, SqlError("08P01", f"invalid {problem}")))
+                self._discarding = float("inf")
+                return
+            if length > SMALL_MESSAGE_BYTES and (length > MESSAGE_BYTES_MAX or not has_memory):
+                self.messages.append((kind, _refusal(length)))
+                self._discarding = max(end - size, 0)
+            elif end > size:
+                self._needed = 1 + length
+                break
+            else:
+                self.messages.append((kind, data[position + HEADER.size : end]))
+                self._queued_bytes += length - 4 + MESSAGE_OVERHEAD_BYTES
+            position = end
+        if position < size:
+            self._parts, self._part_bytes = [data[position:]], size - position
+
+    def take(self) -> Message:
+        """Remove the next message. The pieces of a COPY that follow each other become one."""
+        messages = self.messages
+        message = kind, body = messages.popleft()
+        if type(body) is not bytes:
+            return message
+        self._queued_bytes -= len(body) + MESSAGE_OVERHEAD_BYTES
+        if kind != COPY_DATA:
+            return message
+        pieces = [body]
+        while messages and messages[0][0] == COPY_DATA and type(messages[0][1]) is bytes:
+            pieces.append(messages.popleft()[1])
+            self._queued_bytes -= len(pieces[-1]) + MESSAGE_OVERHEAD_BYTES
+        return kind, b"".join(pieces)
+
+
+def _refusal(length: int) -> SqlError:
+    if length > MESSAGE_BYTES_MAX:
+        message = f"a message of {length:,} bytes exceeds the limit of {MESSAGE_BYTES_MAX:,}"
+        return SqlError("54000", message, hint="send fewer or smaller values at a time")
+    return SqlError("53200", "the gateway has no memory left for large messages", hint="try again later")

@@ -1,0 +1,163 @@
+"""The startup of a connection: TLS, the startup packet, and the proof of the password."""
+
+import os
+from dataclasses import dataclass
+from typing import Final
+
+from argosy.gateway.access.logins import Logins, LoginThrottled
+from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.postgres import backend_messages as out
+from argosy.gateway.postgres import frontend_messages as frontend
+from argosy.gateway.postgres.channel import Channel, Disconnected
+from argosy.gateway.postgres.framing import HEADER, TERMINATE
+from argosy.gateway.postgres.scram import ScramExchange
+from argosy.node.base.permissions import NAMELESS, is_user_name
+from argosy.node.transport.tls import TlsPipe
+from argosy.ranges.placement.protocol.access import AccessRules, User
+from argosy.sql.base.errors import SqlError
+from argosy.txn.protocol.errors import Unavailable
+
+ALPN_PROTOCOL: Final = "postgresql"
+PACKET_BYTES_MAX: Final = 10_000  # for each message before the login is complete
+NAME_CHARS_MAX: Final = 63
+NONCE_BYTES: Final = 18
+_TLS_HANDSHAKE: Final = 0x16  # the first byte of a client that starts TLS without asking
+_PASSWORD_MESSAGE: Final = ord("p")
+
+
+@dataclass(frozen=True, slots=True)
+class CancelRequest:
+    """A request to cancel the statement of the connection that was given this key."""
+
+    key: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Client:
+    """A client that has logged in. `user` is None if it needed no password. `unread` is its further input."""
+
+    name: str
+    user: User | None
+    database: str
+    options: dict[str, str]
+    unread: bytes
+
+    def is_admitted_by(self, rules: AccessRules) -> bool:
+        """Return whether the login still holds. A user that was removed and added again has another number."""
+        if self.user is None:
+            return not rules.enabled
+        user = rules.find(self.name)
+        return user is not None and user.number == self.user.number
+
+
+class Login:
+    """The startup of one connection. A listener that `is_public` requires TLS and a password."""
+
+    def __init__(
+        self, channel: Channel, logins: Logins, certificate: ServerCertificate | None, is_public: bool
+    ) -> None:
+        self._channel, self._logins, self._certificate, self._is_public = channel, logins, certificate, is_public
+        self._unread = self._end_point = b""
+
+    async def run(self) -> Client | CancelRequest:
+        """Return what the client is. Raises Disconnected, or the SqlError with which to refuse it."""
+        version, body = await self._negotiate_encryption()
+        if version == frontend.CANCEL_REQUEST:
+            return CancelRequest(body)
+        if version >> 16 != 3:
+            message = f"unsupported frontend protocol {version >> 16}.{version & 0xFFFF}: server supports 3.0"
+            raise SqlError("0A000", message)
+        options = frontend.read_startup(body)
+        extensions = [name for name in options if name.startswith("_pq_.")]
+        if extensions or version != frontend.PROTOCOL_3_0:
+            self._channel.write(out.negotiate_protocol_version(extensions))
+        options = {name: value for name, value in options.items() if not name.startswith("_pq_.")}
+        name = options.pop("user", "")[:NAME_CHARS_MAX]
+        database = options.pop("database", "")[:NAME_CHARS_MAX] or name
+        if not name:
+            raise SqlError("28000", "no PostgreSQL user name specified in startup packet")
+        if options.pop("replication", "off").lower() not in ("off", "false", "no", "0"):
+            raise SqlError("0A000", "replication connections are not supported", hint="use `argosy backup` for a copy")
+        if self._is_public and self._channel.tls is None:
+            hint = "connect with sslmode=verify-full and the cluster's ca.crt as sslrootcert, or with sslmode=require"
+            raise SqlError("28000", "this server requires TLS, because other machines can reach it", hint=hint)
+        rules = await self._rules()
+        user = await self._authenticate(name, rules) if rules.enabled or self._is_public else None
+        return Client(name, user, database, options, self._unread)
+
+    async def _negotiate_encryption(self) -> tuple[int, bytes]:
+        """Return the code and the body of the first packet that does not ask for encryption."""
+        channel, requests = self._channel, {frontend.SSL_REQUEST, frontend.GSSENC_REQUEST}
+        self._unread = await channel.receive()
+        is_direct = self._unread[0] == _TLS_HANDSHAKE
+        if is_direct:
+            if not self._start_tls():
+                raise Disconnected
+            self._unread = channel.decrypt(self._unread)
+        while True:
+            length = int.from_bytes(await self._read(4))
+            if not 8 <= length <= PACKET_BYTES_MAX:
+                raise SqlError(
+                    "08P01", "invalid length of startup packet", hint="this port speaks PostgreSQL's protocol"
+                )
+            packet = await self._read(length - 4)
+            code = int.from_bytes(packet[:4])
+            # Without this check, a client of another protocol could be led here by the same certificate.
+            if is_direct and channel.tls is not None and channel.tls.application_protocol() != ALPN_PROTOCOL:
+                raise SqlError("08P01", f'direct TLS requires the ALPN protocol "{ALPN_PROTOCOL}"')
+            if code not in requests or channel.tls is not None:
+                return code, packet[4:]
+            requests.remove(code)
+            if self._unread:  # Anyone on the path could have added this, and it would count as encrypted.
+                raise SqlError("08P01", "received unencrypted data after an encryption request")
+            accepts = code == frontend.SSL_REQUEST and self._certificate is not None
+            channel.write(b"S" if accepts else b"N")
+            if accepts:
+                self._start_tls()
+
+    def _start_tls(self) -> bool:
+        if self._certificate is not None:
+            self._channel.tls = TlsPipe(self._certificate.context(), server_side=True)
+            self._end_point = self._certificate.end_point
+        return self._certificate is not None
+
+    async def _rules(self) -> AccessRules:
+        try:
+            return await self._logins.rules()
+        except Unavailable as error:
+            raise SqlError("57P03", str(error)) from None
+
+    async def _authenticate(self, claimed: str, rules: AccessRules) -> User:
+        """Return the user whose password the client proves. An unknown user gets the same exchange, and fails."""
+        logins, channel = self._logins, self._channel
+        name = claimed if is_user_name(claimed) else NAMELESS
+        exchange = ScramExchange(logins.verifier(rules, name), os.urandom(NONCE_BYTES), self._end_point)
+        channel.write(out.authentication(out.SASL, b"\0".join(exchange.mechanisms) + b"\0\0"))
+        challenge = exchange.challenge(*frontend.read_sasl_initial(await self._read_password_message()))
+        channel.write(out.authentication(out.SASL_CONTINUE, challenge))
+        proof = await self._read_password_message()
+        try:  # Nothing waits between this check and the count of a failure, so parallel guesses cannot outrun it.
+            logins.require_unthrottled(name, channel.host)
+        except LoginThrottled as error:
+            raise SqlError("28000", str(error)) from None
+        signature, user = exchange.verify(proof), rules.find(name)
+        if signature is None or user is None:
+            logins.record_failure(name, channel.host)
+            hint = "`argosy auth user add NAME --role write --sql --password` adds a user"
+            raise SqlError("28P01", f'password authentication failed for user "{claimed}"', hint=hint)
+        channel.write(out.authentication(out.SASL_FINAL, signature))
+        return user
+
+    async def _read_password_message(self) -> bytes:
+        kind, length = HEADER.unpack(await self._read(HEADER.size))
+        if kind == TERMINATE:
+            raise Disconnected
+        if kind != _PASSWORD_MESSAGE or not 4 <= length <= PACKET_BYTES_MAX:
+            raise SqlError("08P01", f"expected a SASL response of at most {PACKET_BYTES_MAX:,} bytes")
+        return await self._read(length - 4)
+
+    async def _read(self, count: int) -> bytes:
+        while len(self._unread) < count:
+            self._unread += await self._channel.receive()
+        data, self._unread = self._unread[:count], self._unread[count:]
+        return data

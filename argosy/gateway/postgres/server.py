@@ -1,0 +1,162 @@
+"""The listener of `argosy start --pg-listen`."""
+
+import hmac
+import os
+import socket
+from contextlib import closing, suppress
+from typing import Final
+
+import trio
+
+from argosy.gateway.access.logins import Logins
+from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.base.context import Gateway
+from argosy.gateway.postgres.backend_messages import error_response
+from argosy.gateway.postgres.channel import Channel, Disconnected
+from argosy.gateway.postgres.connection import Connection, Shared
+from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
+from argosy.node.transport.address import is_loopback
+from argosy.ranges.placement.protocol.access import AccessRules, User
+from argosy.runtime.sql_workspace import system_workspace
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.backend import Backend, Role
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.session import PostgresSession
+from argosy.txn.protocol.errors import Unavailable
+
+CONNECTIONS_MAX: Final = 500  # clients that have logged in
+STARTING_MAX: Final = 1_000  # Beyond so many other connections, a new one displaces the oldest.
+STARTUP_SECONDS: Final = 20.0
+ACCESS_CHECK_SECONDS: Final = 1.0
+ACCEPT_RETRY_SECONDS: Final = 0.1  # the pause when the process has no file descriptor left
+ENGINES_MAX: Final = 32  # Only so many users keep their caches while they have no connection.
+_PID_BYTES: Final = 4
+
+
+async def serve(gateway: Gateway, listener: socket.socket) -> None:
+    """Serve until cancelled."""
+    server = _Server(gateway, is_public=not is_loopback(listener.getsockname()[0]))
+    listener.setblocking(False)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(server.follow_access_rules)
+        while True:
+            await trio.lowlevel.wait_readable(listener)
+            try:
+                accepted, address = listener.accept()
+            except BlockingIOError:
+                continue
+            except OSError:
+                await trio.sleep(ACCEPT_RETRY_SECONDS)
+                continue
+            nursery.start_soon(server.serve_connection, Channel(accepted, address[0]))
+
+
+def _role_of(user: User, rules: AccessRules) -> Role:
+    held = {each.role for each in user.grants if each.scope != "prefix"} if rules.enabled else {"admin"}
+    return Role(user.name, user.number, "admin" in held, bool(held), bool(held - {"read"}), bool(user.verifier))
+
+
+class _Server:
+    """The connections of one listener, and an engine for each of their users."""
+
+    def __init__(self, gateway: Gateway, is_public: bool) -> None:
+        tls_dir = gateway.config.tls_dir
+        self._shared, self._is_public = Shared(gateway, Logins(gateway)), is_public
+        self._certificate = None if tls_dir is None else ServerCertificate(tls_dir, [ALPN_PROTOCOL])
+        self._workspace = system_workspace()
+        self._engines: dict[int | None, PostgresEngine] = {}  # by user number, the most recently used last
+        self._starting: dict[trio.CancelScope, None] = {}  # oldest first
+        self._connections: dict[bytes, Connection] = {}  # by process id
+
+    async def follow_access_rules(self) -> None:
+        """End the connections that have lost their access, also if they are idle or in a long statement."""
+        with suppress(Unavailable):
+            rules = await self._shared.logins.rules()
+            if self._is_public and not any(user.verifier for user in rules.users):
+                self._shared.gateway.log.warning(
+                    "--pg-listen requires a password, but no user has one; see `argosy auth user add --help`"
+                )
+        while True:
+            await trio.sleep(ACCESS_CHECK_SECONDS)
+            for connection in self._connections.values():
+                connection.check_access()
+
+    async def serve_connection(self, channel: Channel) -> None:
+        """Serve one connection to its end. No error of it reaches the others."""
+        with closing(channel):
+            try:
+                client = await self._log_in(channel)
+                if isinstance(client, CancelRequest):
+                    self._cancel(client.key)
+                else:
+                    await self._serve_client(channel, client)
+            except Disconnected:
+                pass
+            except SqlError as error:
+                channel.write(error_response(error, "FATAL"))
+            except Exception as error:
+                self._shared.log_internal_error(error.exceptions[0] if isinstance(error, ExceptionGroup) else error)
+                channel.write(error_response(SqlError("XX000", "internal error"), "FATAL"))
+
+    async def _log_in(self, channel: Channel) -> Client | CancelRequest:
+        if len(self._starting) >= STARTING_MAX:
+            oldest = next(iter(self._starting))
+            del self._starting[oldest]
+            oldest.cancel()
+        with trio.move_on_after(STARTUP_SECONDS) as scope:
+            self._starting[scope] = None
+            try:
+                return await Login(channel, self._shared.logins, self._certificate, self._is_public).run()
+            finally:
+                self._starting.pop(scope, None)
+        raise Disconnected
+
+    def _cancel(self, key: bytes) -> None:
+        connection = self._connections.get(key[:_PID_BYTES])
+        if connection is not None and hmac.compare_digest(connection.key, key):
+            connection.cancel()
+
+    async def _serve_client(self, channel: Channel, client: Client) -> None:
+        if len(self._connections) >= CONNECTIONS_MAX:
+            hint = f"a gateway serves {CONNECTIONS_MAX} connections; use smaller pools, or connect to another node"
+            raise SqlError("53300", "sorry, too many clients already", hint=hint)
+        pid = self._new_pid()
+        engine = self._engine_of(client.user)
+        rights = self._rights_of(client.user)
+        session = PostgresSession(engine, client.name, client.database, int.from_bytes(pid), client.options, rights)
+        connection = self._connections[pid] = Connection(self._shared, channel, client, session, pid + os.urandom(4))
+        try:
+            await connection.serve()
+        finally:
+            del self._connections[pid]
+
+    def _rights_of(self, user: User | None) -> Backend:
+        """Return the rights that the system tables report. It is the nodes that enforce them."""
+        logins = self._shared.logins
+
+        def roles() -> list[Role]:
+            return [_role_of(each, logins.latest_rules) for each in logins.latest_rules.users]
+
+        if user is None:
+            return Backend(roles=roles)
+        role = _role_of(user, logins.latest_rules)
+        return Backend(is_admin=role.is_admin, can_write=role.can_write, roles=roles)
+
+    def _new_pid(self) -> bytes:
+        """Return a positive process id. It is random, so that those of different gateways differ too."""
+        while True:
+            pid = (int.from_bytes(os.urandom(_PID_BYTES)) >> 1 or 1).to_bytes(_PID_BYTES)
+            if pid not in self._connections:
+                return pid
+
+    def _engine_of(self, user: User | None) -> PostgresEngine:
+        """Return a user's engine. Its cached schema and its background work must not serve anyone else."""
+        number, database = None if user is None else user.number, self._shared.gateway.database
+        engine = self._engines.pop(number, None)
+        if engine is None:
+            engine = PostgresEngine(database.router)
+            engine.workspace, engine.database.context.clock = self._workspace, database.context.clock
+        self._engines[number] = engine
+        if len(self._engines) > ENGINES_MAX:
+            del self._engines[next(iter(self._engines))]
+        return engine

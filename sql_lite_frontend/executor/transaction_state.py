@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, tzinfo
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, NoReturn, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -17,6 +17,22 @@ from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
+
+
+class ConnectionCalls(Protocol):
+    """The SQL functions that only a PostgreSQL connection can execute."""
+
+    def start_attempt(self) -> None:
+        """Note that the statement starts, or starts again."""
+
+    def call(
+        self, name: str, arguments: tuple[Any, ...], state: "TransactionState", wait: Callable[..., NoReturn]
+    ) -> Any:
+        """Return the result of a function, or NotImplemented. `wait` restarts the statement after a request."""
+
+    def finish(self) -> Coro[None]:
+        """Do what the calls of a successful attempt have left for its end."""
+        ...
 
 
 @dataclass(slots=True)
@@ -33,6 +49,7 @@ class SessionState:
     current_values: dict[int, int] = field(default_factory=dict)
     last_value: int | None = None
     last_row_id: int = 0
+    calls: ConnectionCalls | None = None
     backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
 
     def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:

@@ -8,7 +8,8 @@ portals.py       portals, and the bounded tables of named objects
 cursors.py       a position in a result, FETCH and MOVE
 commands.py      the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
 copying.py       COPY FROM STDIN and COPY TO STDOUT
-state.py         the session's side of settings, notices and SQL functions
+state.py         settings that roll back with their transaction, and notices
+calls.py         the SQL functions that use settings or advisory locks, or sleep
 advisory.py      advisory locks
 errors.py        PostgreSQL's wording and codes of errors
 settings/        the table of settings, and the text formats that they select

@@ -4,7 +4,6 @@ from dataclasses import dataclass
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.transaction_state import TransactionState
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import LeaseExpired, LockLost, PermissionDenied
@@ -37,8 +36,8 @@ class AdvisoryLocks:
         self.holds: dict[Key, _Hold] = {}
         self.version = 0
 
-    def acquire(self, key: Key, state: TransactionState | None, wait: bool, timeout: float) -> Coro[bool]:
-        """Take a lock for the transaction `state`, or else for the session. A `timeout` of 0 means no limit.
+    def acquire(self, key: Key, for_transaction: bool, wait: bool, timeout: float) -> Coro[bool]:
+        """Take a lock for the transaction, or else for the session. A `timeout` of 0 means no limit.
 
         Returns False if it is taken and the caller does not `wait`. Raises 55P03 after the timeout.
         """
@@ -55,8 +54,8 @@ class AdvisoryLocks:
                     raise SqlError("55P03", "canceling statement due to lock timeout")
                 return False
         self.version += 1
-        hold.count += state is None
-        hold.for_transaction |= state is not None
+        hold.count += not for_transaction
+        hold.for_transaction |= for_transaction
         return True
 
     def unlock(self, key: Key) -> Coro[bool]:
@@ -64,7 +63,7 @@ class AdvisoryLocks:
         hold = self.holds.get(key)
         if hold is None or not hold.count:
             return False
-        was_held = not hold.contender.entry.ended.is_set and hold.contender.held
+        was_held = hold.contender.held
         hold.count -= 1
         self.version += 1
         yield from self.release_unused()

@@ -7,6 +7,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.settings import default_value
 from argosy.sql.executor.transaction_state import SessionState, TransactionState
 from argosy.sql.postgres.advisory import AdvisoryLocks
+from argosy.sql.postgres.calls import PostgresCalls
 from argosy.sql.postgres.errors import Notice
 from argosy.sql.postgres.settings.definitions import (
     DEFAULTS,
@@ -44,7 +45,7 @@ class PostgresState(SessionState):
             engine.counters, DEFAULTS | {"session_authorization": user, "is_superuser": "on" if is_admin else "off"}
         )
         self.locks = AdvisoryLocks(engine.database)
-        self.lock_results: list[bool] = []
+        self.calls = self.own_calls = PostgresCalls(self)
         self.user = user
         self.notices: list[Notice] = []
         self.reset_values = self.settings

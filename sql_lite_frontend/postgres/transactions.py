@@ -63,7 +63,7 @@ class Transactions(Session):
     def run(self, parsed: CachedStatement, params: tuple[Any, ...], check: Check | None = None) -> Coro[Result]:
         """Execute a statement of the engine in the open transaction, or else alone. `check` can refuse its result."""
         self._check = check
-        self._settings.lock_results.clear()
+        self._settings.own_calls.start_statement()
         if self.state is None:
             return self._run_alone(parsed, params)
         return self._run_first(parsed, params) if self.is_fresh else self.execute_parsed(parsed, params)

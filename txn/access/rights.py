@@ -16,7 +16,7 @@ from argosy.ranges.base.keys import (
 )
 from argosy.ranges.placement.protocol.access import Grant, User
 from argosy.txn.leases.records import ATTACHMENTS_START, ID_BYTES, LEASE_OWNER_SHIFT, RECORDS_START, is_attachable
-from argosy.txn.recipes.names import KINDS, NAME_END, kind_prefix
+from argosy.txn.recipes.names import ADVISORY_LOCKS, KINDS, LOCK, NAME_END, kind_prefix
 
 _RECORDS: Final = COORDINATION_SPACE + RECORDS_START
 _ATTACHMENTS: Final = COORDINATION_SPACE + ATTACHMENTS_START
@@ -85,7 +85,7 @@ def _spans_of(grant: Grant) -> list[Span]:
     if grant.scope == "all":
         return [(USER_SPACE, MAX_KEY)]
     if grant.scope == "sql":
-        return [_prefix_span(SQL_SPACE)]
+        return [_prefix_span(SQL_SPACE), _prefix_span(COORDINATION_SPACE + kind_prefix(LOCK) + ADVISORY_LOCKS.encode())]
     kinds = () if NAME_END in grant.prefix else KINDS
     spaces = [USER_SPACE, ETCD_SPACE, *[COORDINATION_SPACE + kind_prefix(kind) for kind in kinds]]
     return [_prefix_span(space + grant.prefix) for space in spaces]

@@ -81,11 +81,15 @@ class SessionCalls:
             self._moves, self._current_values, self._last_value = [], {}, None
             for each in self._drawn.values():
                 each.used = 0
+            if session.calls is not None:
+                session.calls.start_attempt()
             try:
                 result = yield from self._state.atomically(attempt())
             except _Wait as wait:
                 yield from wait.request()
                 continue
+            if session.calls is not None:
+                yield from session.calls.finish()
             yield from self._apply_moves()
             session.current_values.update(self._current_values)
             session.last_value = session.last_value if self._last_value is None else self._last_value
@@ -136,6 +140,11 @@ class SessionCalls:
         return StatementContext(self._schema, self._state, _wait)
 
     def _call(self, name: str, *arguments: Any) -> Any:
+        calls = self._state.session.calls
+        if calls is not None and (result := calls.call(name, arguments, self._state, _wait)) is not NotImplemented:
+            return result
+        if name not in _FUNCTIONS:
+            raise SqlError("0A000", f"{name} is supported only on a PostgreSQL connection")
         return _FUNCTIONS[name](self, *arguments)
 
     # -- The functions -----------------------------------------------------------------------------------------------

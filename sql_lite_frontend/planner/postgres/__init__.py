@@ -5,6 +5,7 @@ casts.py         casts, unknown literals and parameters, and the common type of 
 calls.py         calls of functions and operators
 operators.py     comparisons, conditions and the choice among values
 forms.py         functions that take values of any type, and the clock
+connection.py    the functions that sleep or take advisory locks
 aggregates.py    the arguments and result types of aggregates
 library.py       the binder's entry point, which loads all functions
 """

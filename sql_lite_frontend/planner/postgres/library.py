@@ -7,7 +7,7 @@ from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import calls as array_calls
 from argosy.sql.planner.arrays import quantified
 from argosy.sql.planner.binder import Binder
-from argosy.sql.planner.postgres import forms, operators
+from argosy.sql.planner.postgres import connection, forms, operators
 from argosy.sql.planner.postgres.aggregates import bind_aggregate
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import coerce_to_declared, unify
@@ -47,6 +47,7 @@ LIBRARIES = (
     strings,
     times,
     forms,
+    connection,
     operators,
 )
 

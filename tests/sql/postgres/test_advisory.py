@@ -1,0 +1,70 @@
+"""Advisory locks and pg_sleep."""
+
+from argosy.node.base.coroutine import Gather, Wait
+from tests.sql.support.postgres_client import simple_query
+
+
+def is_free(pg, key):
+    return pg.connect().value(f"SELECT pg_try_advisory_xact_lock({key})")
+
+
+def test_session_lock_is_counted_and_survives_a_rollback(pg):
+    pg("BEGIN; SELECT pg_advisory_lock(1), pg_try_advisory_lock(1), pg_advisory_lock(0, 2); ROLLBACK")
+    assert (is_free(pg, 1), is_free(pg, "0, 2"), is_free(pg, 2)) == (False, False, True)
+    assert [(pg.value("SELECT pg_advisory_unlock(1)"), is_free(pg, 1)) for _ in range(3)] == [
+        (True, False),
+        (True, True),
+        (False, True),
+    ]
+    assert pg.notices() == ["you don't own a lock of type ExclusiveLock"]
+    pg("DISCARD ALL")
+    assert is_free(pg, "0, 2")
+
+
+def test_closing_a_session_releases_its_locks(pg):
+    other = pg.connect()
+    other("SELECT pg_advisory_lock(1)")
+    assert pg.error("SET lock_timeout = 1; SELECT pg_advisory_lock(1)").state == "55P03"
+    pg.wait(other.session.close())
+    assert is_free(pg, 1)
+
+
+def test_transaction_sees_the_writes_of_the_lock_s_previous_holder(pg):
+    pg("CREATE TABLE t (n integer); INSERT INTO t VALUES (0)")
+
+    def increment(session):
+        for text in ("BEGIN", "SELECT pg_advisory_xact_lock(1)", "UPDATE t SET n = n + 1", "COMMIT"):
+            yield from simple_query(session, text)
+
+    def all_clients():
+        yield from Gather(tuple(increment(pg.connect().session) for _ in range(3)))
+
+    pg.wait(all_clients())
+    assert (pg.value("SELECT n FROM t"), is_free(pg, 1)) == (3, True)
+
+
+def test_nothing_is_written_after_a_lock_was_lost(pg):
+    pg("CREATE TABLE t (n integer); SELECT pg_advisory_lock(1)")
+    (hold,) = pg.session._state.locks.holds.values()
+    entry = hold.contender.entry
+    pg.wait(entry.database.delete(entry.key))
+    assert {pg.error(each).state for each in ("INSERT INTO t VALUES (1)", "SELECT 1; INSERT INTO t VALUES (1)")} == {
+        "55P03"
+    }
+    assert pg("SELECT pg_advisory_unlock_all(); INSERT INTO t VALUES (1); TABLE t") == [(1,)]
+
+
+def test_sleeps_add_up_and_leave_the_event_loop_free(pg):
+    def skip_waits(coroutine, waits):
+        value = None
+        try:
+            while True:
+                instruction = coroutine.send(value)
+                value = waits.append(instruction.timeout) if isinstance(instruction, Wait) else (yield instruction)
+        except StopIteration as end:
+            return end.value
+
+    waits = []
+    query = simple_query(pg.session, "SELECT pg_sleep(g) FROM generate_series(-1, 3) g")
+    (answer,) = pg.wait(skip_waits(query, waits))
+    assert (waits, answer.types, len(answer.rows)) == ([6.0], ["void"], 5)

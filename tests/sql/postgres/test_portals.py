@@ -1,0 +1,109 @@
+"""Prepared statements, portals and cursors."""
+
+import pytest
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.postgres import cursors
+from argosy.sql.postgres.portals import PORTALS_MAX
+from tests.sql.session.test_session import record_reads
+
+
+@pytest.fixture
+def pg(pg):
+    pg("CREATE TABLE t (k integer PRIMARY KEY, v varchar(9)); INSERT INTO t SELECT g, 'a' FROM generate_series(1, 5) g")
+    return pg
+
+
+def test_types_are_known_before_any_value(pg):
+    prepared = pg.prepare("s", "UPDATE t SET v = $2 WHERE k = $1 RETURNING k", (20,))
+    assert (prepared.parameter_oids, prepared.columns) == ((20, 1043), ("k",))
+    assert pg.execute("s", 1, None).rows == [(1,)]
+    for name, text, state in (("s", "SELECT 1", "42P05"), ("", "SELECT 1; SELECT 2", "42601")):
+        with pytest.raises(SqlError, match=state):
+            pg.prepare(name, text)
+    assert pg.prepare("", " -- nothing").is_empty
+
+
+def test_lone_point_query_is_one_request_and_a_block_reads_the_version_once(pg, monkeypatch):
+    pg.prepare("s", "SELECT v FROM t WHERE k = $1")
+    counts = record_reads(monkeypatch)
+    assert (pg.execute("s", 1).rows, pg("BEGIN"), counts) == ([("a",)], "BEGIN", [2])
+    pg.execute("s", 1), pg.execute("s", 2), pg("COMMIT")
+    assert counts == [2, 2, 1]
+
+
+def test_dialects_do_not_share_plans(pg, run):
+    text = "SELECT 1 UNION SELECT 2 INTERSECT SELECT 3"
+    assert (pg(text), pg.wait(pg.engine.session().execute(text)).next_nowait() or [], run(text)) == ([(1,)], [], [])
+
+
+@pytest.mark.parametrize("text", ["SELECT * FROM t WHERE k = $1", "DELETE FROM t WHERE k = $1 RETURNING *"])
+def test_changed_result_type_is_refused_before_anything_is_written(pg, text):
+    pg.prepare("s", text)
+    pg("CREATE INDEX ON t (v)")
+    assert pg.execute("s", 5).rows == [(5, "a")]
+    pg("ALTER TABLE t ADD n integer")
+    for _ in range(2):  # The second execution finds the new plan in the cache.
+        with pytest.raises(SqlError) as caught:
+            pg.execute("s", 1)
+        assert (caught.value.state, caught.value.fields) == ("0A000", {"routine": "RevalidateCachedQuery"})
+    assert pg.value("SELECT count(*) FROM t WHERE k = 1") == 1
+
+
+def test_prepare_execute_and_deallocate(pg):
+    pg("PREPARE p (bigint) AS UPDATE t SET v = $2 WHERE k <= $1")
+    assert (pg("EXECUTE p (1 + 1, 'b')"), pg.error("EXECUTE p (1)").state) == ("UPDATE 2", "42601")
+    assert pg("SELECT name, from_sql FROM pg_prepared_statements") == [("p", True)]
+    assert (pg("DEALLOCATE ALL"), pg.error("EXECUTE p (1, 'c')").state) == ("DEALLOCATE ALL", "26000")
+
+
+def test_portal_is_suspended_at_its_limit_and_ends_with_its_transaction(pg):
+    session = pg.session
+    pg("BEGIN")
+    portal = session.bind("p", pg.prepare("", "SELECT k FROM t"), ())
+    assert (pg.wait(session.execute(portal, 2)), portal.done) == ([(1,), (2,)], False)
+    assert pg("FETCH 1 FROM p") == [(3,)]
+    pg("COMMIT")
+    assert pg.error("FETCH 1 FROM p").state == "34000"
+
+
+@pytest.mark.parametrize("batch_size", [2], indirect=True)
+@pytest.mark.parametrize("kept_bytes", [0, 1 << 20])
+def test_fetch_in_every_direction(pg, batch_size, monkeypatch, kept_bytes):
+    monkeypatch.setattr(cursors, "KEPT_BYTES_MAX", kept_bytes)
+    pg("BEGIN; DECLARE c CURSOR FOR SELECT k FROM t")
+    for direction, expected in (
+        ("0", []), ("3", [1, 2, 3]), ("0", [3]), ("PRIOR", [2]), ("BACKWARD 5", [1]), ("NEXT", [1]), ("LAST", [5]),
+        ("NEXT", []), ("NEXT", []), ("PRIOR", [5]), ("RELATIVE -2", [3]), ("ABSOLUTE -2", [4]), ("ABSOLUTE 9", []),
+        ("BACKWARD ALL", [5, 4, 3, 2, 1]), ("ALL", [1, 2, 3, 4, 5]), ("-1", [5]), ("ABSOLUTE 0", []), ("FIRST", [1]),
+    ):  # fmt: skip
+        assert [k for (k,) in pg(f"FETCH {direction} FROM c")] == expected, direction
+    assert (pg("MOVE 9 IN c"), pg("MOVE BACKWARD 2 IN c"), pg.answer("FETCH c").tag) == ("MOVE 4", "MOVE 2", "FETCH 1")
+    assert pg.error("DECLARE d NO SCROLL CURSOR FOR TABLE t; FETCH 2 d; FETCH PRIOR d").state == "55000"
+
+
+@pytest.mark.parametrize("batch_size", [2], indirect=True)
+def test_cursor_ignores_later_writes_and_fails_only_at_its_bad_row(pg, batch_size):
+    pg("BEGIN")
+    pg("DECLARE c NO SCROLL CURSOR FOR SELECT k, v, 1 / (5 - k) FROM t WHERE k >= $1", 1)
+    pg("FETCH c; UPDATE t SET v = 'b'; DELETE FROM t WHERE k = 3")
+    assert pg("FETCH 3 c") == [(2, "a", 0), (3, "a", 0), (4, "a", 1)]
+    assert pg.error("FETCH c").state == "22012"
+
+
+@pytest.mark.parametrize("batch_size", [2], indirect=True)
+def test_only_a_committed_cursor_with_hold_outlasts_its_transaction(pg, batch_size):
+    pg("DECLARE held CURSOR WITH HOLD FOR SELECT k FROM t")
+    pg("BEGIN; DECLARE undone CURSOR WITH HOLD FOR TABLE t; ROLLBACK; DROP TABLE t")
+    pg("BEGIN; DECLARE kept CURSOR FOR SELECT 1; SAVEPOINT s; DECLARE gone CURSOR FOR SELECT 1; ROLLBACK TO s")
+    assert pg("SELECT name FROM pg_cursors ORDER BY 1") == [("held",), ("kept",)]
+    assert len(pg("ROLLBACK; FETCH ALL held")) == 5
+    assert pg.error("CLOSE held; CLOSE held").state == "34000"
+
+
+def test_portals_are_bounded(pg):
+    prepared = pg.prepare("s", "SELECT 1")
+    for number in range(PORTALS_MAX):
+        pg.session.bind(f"p{number}", prepared, ())
+    with pytest.raises(SqlError, match="54000"):
+        pg.session.bind("last", prepared, ())

@@ -7,8 +7,9 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from argosy.sql.base.system.backend import Backend, Role
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import Rows
-from argosy.sql.system.objects import FIRST_ROLE_OID, OWNER_OID, CatalogObjects, Relation
+from argosy.sql.system.objects import FIRST_ROLE_OID, NAMESPACES, OWNER_OID, CatalogObjects, Relation
 
 
 @dataclass(eq=False, slots=True)
@@ -84,6 +85,17 @@ class SystemContext(ABC):
     def objects(self) -> CatalogObjects:
         """The relations and constraints."""
         return self.cache().objects
+
+    @cached_property
+    def search_path(self) -> list[str]:
+        """The schemas in the setting `search_path` that exist."""
+        names = (each.strip().strip('"') for each in self.setting("search_path").split(","))
+        return list(dict.fromkeys(each for each in names if each in NAMESPACES))
+
+    @cached_property
+    def qualifies_names(self) -> bool:
+        """Whether names are written with the schema `public`. pg_dump asks for that with an empty search path."""
+        return PUBLIC not in self.search_path
 
     @cached_property
     def roles(self) -> Mapping[int, Role]:

@@ -13,6 +13,7 @@ from zlib import crc32
 
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
 from argosy.sql.system.types import type_key
@@ -55,11 +56,10 @@ class Relation:
     is_referenced: bool = False
     owner: tuple["Relation", Attribute] | None = None
 
-    @property
-    def text(self) -> str:
-        """The name as regclass writes it, with the schema if that is not in the search path."""
-        is_hidden = self.schema == INFORMATION_SCHEMA or not self.is_visible
-        return f"{self.schema}.{quote_name(self.name)}" if is_hidden else quote_name(self.name)
+    def text(self, qualified: bool) -> str:
+        """Return the name as SQL. It has its schema if it needs that, or if it is in `public` and `qualified`."""
+        is_bare = self.is_visible and not (qualified and self.schema == PUBLIC)
+        return quote_name(self.name) if is_bare else f"{self.schema}.{quote_name(self.name)}"
 
     @property
     def is_visible(self) -> bool:
@@ -165,7 +165,7 @@ class CatalogObjects:
 
     def _add_object(self, source: Table | View | Sequence) -> Relation:
         if isinstance(source, Sequence):
-            kind, columns = "S", _sequence_columns()
+            kind, columns = "S", SEQUENCE_COLUMNS
         else:
             kind, columns = ("r", source.visible_columns) if isinstance(source, Table) else ("v", source.columns)
         oid = FIRST_OBJECT_OID + source.id
@@ -233,8 +233,3 @@ def identity_code(column: Column) -> str:
     if column.identity == "always":
         return "a"
     return "d" if column.autoincrement or column.identity in ("by default", "autoincrement") else ""
-
-
-def _sequence_columns() -> tuple[Column, ...]:
-    named = ("last_value", "int8"), ("log_cnt", "int8"), ("is_called", "bool")
-    return tuple(Column(name, system_type(type_name).type, True) for name, type_name in named)

@@ -6,6 +6,5 @@ binary.py      the binary format of every type
 encodings.py   the client encodings
 numbers.py     the text formats and ranges of numbers, including NaN and the infinities
 dates.py       the text formats of dates and times, and time zone names
-keywords.py    the quoting of names
 fitting.py     the limits of declared types, with PostgreSQL's errors
 """

@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.keywords import quote_identifier
 from argosy.sql.base.postgres.text import read_bytea
+from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
 from argosy.sql.functions import scalar
 from argosy.sql.functions.postgres.registry import define
@@ -76,7 +76,7 @@ def format_text(template: str | None, *texts: str | None) -> str | None:
         text = take(number)
         if code == "I" and text is None:
             raise SqlError("22004", "null values cannot be formatted as an SQL identifier")
-        text = quote_nullable(text) if code == "L" else quote_identifier(text or "") if code == "I" else text or ""
+        text = quote_nullable(text) if code == "L" else quote_name(text or "") if code == "I" else text or ""
         length += max(len(text), abs(width))
         check_length(length)
         return text.ljust(abs(width)) if flags or width < 0 else text.rjust(width)
@@ -184,7 +184,7 @@ define(
     "like", "bytea bytea", "bool", lambda data, pattern: like(data.decode("latin-1"), pattern.decode("latin-1"), "\\")
 )
 define("like_escape", "text text", "text", _like_escape)
-define("quote_ident", "text", "text", quote_identifier)
+define("quote_ident", "text", "text", quote_name)
 define("encode", "bytea text", "text", lambda data, how: _to_escaped(data) if how == "escape" else _encode(data, how))
 define("decode", "text text", "bytea", lambda text, how: read_bytea(text) if how == "escape" else _decode(text, how))
 define("convert_to", "text name", "bytea", partial(_recode, str.encode))

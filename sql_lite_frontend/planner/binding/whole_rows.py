@@ -11,6 +11,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.signature import check_text_length
 from argosy.sql.parser import ast
+from argosy.sql.planner.system.nodes import ImplicitField
 
 if TYPE_CHECKING:
     from argosy.sql.planner.binder import Binder
@@ -27,7 +28,7 @@ def bind_whole_row(node: ast.WholeRow, binder: "Binder") -> Expression:
         return binder.bind(reference)
     if scope is None:
         raise SqlError("42P01", f'missing FROM-clause entry for table "{table}"', location)
-    fields = [each for each in scope.fields if each.table == table]
+    fields = [each for each in scope.fields if each.table == table and not isinstance(each, ImplicitField)]
     columns = [
         ast.ResolvedColumn(each, location) if scope is binder.scope else ast.Column(table, each.name, location)
         for each in fields

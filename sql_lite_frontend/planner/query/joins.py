@@ -10,6 +10,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import bind_call, spelling_of
+from argosy.sql.planner.system.nodes import ImplicitField
 
 FieldPair = tuple[Field, Field]
 
@@ -27,7 +28,8 @@ class Relation:
     @property
     def visible(self) -> list[Field]:
         """The columns that `*` lists."""
-        return list(self.listed) or [each for each in self.fields if each not in self.hidden]
+        named = (each for each in self.fields if not isinstance(each, ImplicitField))
+        return list(self.listed) or [each for each in named if each not in self.hidden]
 
 
 def make_nullable(relation: Relation) -> Relation:

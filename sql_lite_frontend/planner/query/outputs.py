@@ -19,6 +19,7 @@ from argosy.sql.planner.binder import (
 )
 from argosy.sql.planner.binding.coercion import to_result, unknown_as_text
 from argosy.sql.planner.subquery import ClauseBinder, QueryPlan
+from argosy.sql.planner.system.nodes import ImplicitField
 
 
 def output_field(expression: Expression, name: str) -> Field:
@@ -52,6 +53,7 @@ def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.Se
         star = each.expression
         table = find_spelling(star.table, scope.tables)
         fields = [field for field in scope.fields if (field.table == table if table else field not in scope.hidden)]
+        fields = [field for field in fields if not isinstance(field, ImplicitField)]
         if scope.listed and not table:
             fields = list(scope.listed)
         if not fields:

@@ -6,12 +6,14 @@ from functools import lru_cache
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_source, postgres_source
 from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
+from argosy.sql.planner.stored.sequences import sequence_view
 from argosy.sql.storage.catalog import Schema, View
 from argosy.txn.client.transaction import KvTransaction
 
@@ -75,13 +77,20 @@ def expand_views(statement: Any, views: Mapping[str, View]) -> Any:
 
 
 def load_views(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[dict[str, View]]:
-    """Return the views that a statement names, and those that they read in turn."""
+    """Return the views that a statement names, and those that they read in turn.
+
+    In PostgreSQL's dialect, a sequence is read as a view.
+    """
     views: dict[str, View] = {}
-    names = [each.name for each in find_nodes(statement, ast.TableName)]
+    names = [(each.name, each.dialect is Dialect.POSTGRES) for each in find_nodes(statement, ast.TableName)]
     while names:
-        name = names.pop()
-        view = None if name in views else (yield from schema.view(transaction, name))
+        name, is_postgres = names.pop()
+        if name in views:
+            continue
+        view = yield from schema.view(transaction, name)
+        if view is None and is_postgres and (sequence := (yield from schema.sequence(transaction, name))):
+            view = sequence_view(sequence)
         if view is not None:
             views[name] = view
-            names += view.dependencies
+            names += [(each, postgres_source(view.text) is not None) for each in view.dependencies]
     return views

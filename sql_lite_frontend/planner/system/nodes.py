@@ -5,6 +5,12 @@ from dataclasses import dataclass
 from argosy.sql.expression.nodes import Expression, Field
 
 
+class ImplicitField(Field):
+    """The column `tableoid` of a system table. A query can name it, but `*` leaves it out."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class SystemScan:
     """The rows of a system table in which the columns `keys` equal `values`. A hash index finds those rows.

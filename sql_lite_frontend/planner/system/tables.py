@@ -2,11 +2,11 @@
 
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.system.relations import system_relations
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner.subquery import PlanContext
-from argosy.sql.planner.system.nodes import SystemScan
+from argosy.sql.planner.system.nodes import ImplicitField, SystemScan
 
 
 def system_type(name: str) -> TypeInfo:
@@ -16,8 +16,10 @@ def system_type(name: str) -> TypeInfo:
 
 def system_scan(item: ast.SystemTable, context: PlanContext, nullable: bool) -> SystemScan:
     """Return a full scan of a system table. `nullable` makes all its fields nullable, for an outer join."""
-    fields = []
-    for position, each in enumerate(system_relations()[item.schema, item.name].columns):
+    relation, fields = system_relations()[item.schema, item.name], []
+    for position, each in enumerate(relation.columns):
         kind, _, declared = system_type(each.type_name)
         fields.append(Field(each.name, kind, nullable or not each.not_null, item.alias, position, declared=declared))
+    if not relation.is_view:
+        fields.append(ImplicitField("tableoid", Type.INTEGER, nullable, item.alias, len(fields), declared="OID"))
     return SystemScan(item.schema, item.name, tuple(fields), context.environment(session=True))

@@ -16,6 +16,7 @@ from argosy.sql.system.functions.lookup import to_alias
 from argosy.sql.system.objects import Attribute, Relation
 from argosy.sql.system.printing import definitions
 from argosy.sql.system.printing.expressions import BOOL
+from argosy.sql.system.printing.fragments import Style
 from argosy.sql.system.rows.relations import PG_CLASS
 from argosy.sql.system.rows.tables import table_rows
 
@@ -40,27 +41,32 @@ def require_attribute(relation: Relation, name: str) -> Attribute:
     return attribute
 
 
+def _style(context: SystemContext, pretty: bool) -> Style:
+    return Style(pretty, context.qualifies_names)
+
+
 def _expression(context: SystemContext, handle: str, _: int, pretty: bool = False) -> str | None:
     """Return the text of the expression for which `node_tree` has made a handle."""
     objects, (kind, _space, digits) = context.objects, handle.strip("{}").partition(" ")
     oid = int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 12 else 0
     if kind == "DEFAULT" and oid in objects.defaults:
-        return definitions.default_text(*objects.defaults[oid], pretty)
+        return definitions.default_text(*objects.defaults[oid], _style(context, pretty))
     if kind == "CHECK" and oid in objects.constraints and objects.constraints[oid].kind == "c":
-        return definitions.check_text(objects.constraints[oid], pretty)
+        return definitions.check_text(objects.constraints[oid], _style(context, pretty))
     index = objects.relations.get(oid)
     if index is None or index.table is None:
         return None
     if kind == "PREDICATE" and index.source.predicate:
-        return definitions.print_expression(index.table, index.source.predicate, pretty, BOOL).text
+        return definitions.print_expression(index.table, index.source.predicate, _style(context, pretty), BOOL).text
     return ", ".join(
-        definitions.print_expression(index.table, each.text, pretty).text for each in index.source.expressions
+        definitions.print_expression(index.table, each.text, _style(context, pretty)).text
+        for each in index.source.expressions
     )
 
 
 def _constraint(context: SystemContext, oid: int, pretty: bool = False) -> str | None:
     constraint = context.objects.constraints.get(oid)
-    return None if constraint is None else definitions.constraint_definition(constraint, pretty)
+    return None if constraint is None else definitions.constraint_definition(constraint, _style(context, pretty))
 
 
 def _index(context: SystemContext, oid: int, column: int = 0, pretty: bool = False) -> str | None:
@@ -68,20 +74,21 @@ def _index(context: SystemContext, oid: int, column: int = 0, pretty: bool = Fal
     if index is None:
         return None
     if column == 0:
-        return definitions.index_definition(index, pretty)
-    return dict(enumerate(definitions.index_keys(index, pretty), 1)).get(column, "")
+        return definitions.index_definition(index, _style(context, pretty))
+    return dict(enumerate(definitions.index_keys(index, _style(context, pretty)), 1)).get(column, "")
 
 
 def _view(context: SystemContext, name_or_oid: str | int, _: Any = None) -> str | None:
     view = find_relation(context, name_or_oid, "v")
-    return None if view is None else definitions.view_definition(view)
+    return None if view is None else definitions.view_definition(view, context.qualifies_names)
 
 
 def _rule(context: SystemContext, oid: int, _: bool = False) -> str | None:
     view = context.objects.rules.get(oid)
     if view is None:
         return None
-    return f'CREATE RULE "_RETURN" AS\n    ON SELECT TO {view.text} DO INSTEAD {definitions.view_definition(view)}'
+    target, query = view.text(qualified=True), _view(context, view.oid)
+    return f'CREATE RULE "_RETURN" AS\n    ON SELECT TO {target} DO INSTEAD {query}'
 
 
 def _serial_sequence(context: SystemContext, table: str, column: str) -> str | None:

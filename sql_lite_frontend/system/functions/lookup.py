@@ -33,7 +33,7 @@ def _relation_oid(context: SystemContext, text: str) -> int | None:
 
 def _relation_name(context: SystemContext, oid: int) -> str | None:
     relation = context.objects.relations.get(oid)
-    return None if relation is None else relation.text
+    return None if relation is None else relation.text(context.qualifies_names)
 
 
 def _type_oid(_: Any, text: str) -> int | None:

@@ -14,7 +14,7 @@ from argosy.sql.base.values import INTEGER_MAX, to_text
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
-from argosy.sql.system.objects import DATABASE_OID, NAMESPACES
+from argosy.sql.system.objects import DATABASE_OID
 
 ENCODINGS = {0: "SQL_ASCII", UTF8: "UTF8", 8: "LATIN1", 16: "LATIN9", 24: "WIN1252"}
 UNITS = ("bytes", "kB", "MB", "GB", "TB", "PB")
@@ -24,8 +24,7 @@ _SIZE = re.compile(r"\s*+([+-]?(?:\d{1,40}\.?\d{0,40}|\.\d{1,40})(?:e[+-]?\d{1,2
 
 def _schemas(context: SystemContext, with_implicit: bool) -> Array:
     """Return the existing schemas in the search path."""
-    names = (each.strip().strip('"') for each in context.setting("search_path").split(","))
-    explicit = list(dict.fromkeys(each for each in names if each in NAMESPACES))
+    explicit = context.search_path
     return Array([PG_CATALOG] * (with_implicit and PG_CATALOG not in explicit) + explicit)
 
 

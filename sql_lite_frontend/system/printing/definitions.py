@@ -4,7 +4,8 @@ from collections.abc import Iterable
 from decimal import Decimal
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.system.names import quote_name, quote_text
+from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Parameter
 from argosy.sql.parser import ast
@@ -13,7 +14,7 @@ from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
-from argosy.sql.planner.stored.views import find_nodes
+from argosy.sql.planner.stored.views import find_nodes, parse_view_query
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, ForeignKey, Index
 from argosy.sql.system.objects import Attribute, Constraint, Relation
 from argosy.sql.system.printing.expressions import (
@@ -23,19 +24,20 @@ from argosy.sql.system.printing.expressions import (
     UnprintableError,
     constant_text,
     number_oid,
+    relation_literal,
 )
-from argosy.sql.system.printing.fragments import ATOM, CALL, Fragment
+from argosy.sql.system.printing.fragments import ATOM, CALL, PLAIN, Fragment, Style
 
 _ENVIRONMENT = Parameter(0, Type.NULL, False)  # Expressions are bound only for their types, and never evaluated.
 
 
-def print_expression(table: Relation, stored: str, pretty: bool, target_oid: int = TEXT) -> Fragment:
+def print_expression(table: Relation, stored: str, style: Style, target_oid: int = TEXT) -> Fragment:
     """Print the stored text of an expression over a table. What the printer has no rule for stays as it was written."""
     scope, source = Scope(), postgres_source(stored)
     scope.add_table(table.name, table_fields(table.source, table.name))
     binder = Binder(scope, (), {}, no_hook, lambda **_: _ENVIRONMENT)
     try:
-        printer = ExpressionPrinter(binder, source or EXPRESSION_PREFIX + stored, pretty)
+        printer = ExpressionPrinter(binder, source or EXPRESSION_PREFIX + stored, style)
         return printer.print(parse_stored_expression(stored), target_oid)
     except (UnprintableError, SqlError):
         return Fragment(f"({source or stored})", ATOM, 0)
@@ -47,13 +49,13 @@ def used_columns(table: Relation, stored: str) -> tuple[int, ...]:
     return tuple(dict.fromkeys(each.number for each in found if each is not None))
 
 
-def default_text(table: Relation, attribute: Attribute, pretty: bool = False) -> str:
+def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) -> str:
     """Return the default of a column, or the expression that generates it."""
     column = attribute.column
     if stored := column.generated or column.default_text:
-        return print_expression(table, stored, pretty, attribute.type_oid).text
+        return print_expression(table, stored, style, attribute.type_oid).text
     if column.identity:
-        return f"nextval({quote_text(quote_name(column.sequence))}::regclass)"
+        return f"nextval({relation_literal(PUBLIC, column.sequence, style.qualified)})"
     value = column_default(column).value
     value = value[1] if column.type is Type.ANY and value is not None else value
     if isinstance(value, float | Decimal) and Decimal(value).is_finite():  # Its literal had one of the exact types.
@@ -63,29 +65,33 @@ def default_text(table: Relation, attribute: Attribute, pretty: bool = False) ->
     return constant_text(value, number_oid(value) if type(value) is int else attribute.type_oid)
 
 
-def check_text(constraint: Constraint, pretty: bool = False) -> str:
+def check_text(constraint: Constraint, style: Style = PLAIN) -> str:
     """Return the condition of a CHECK constraint."""
-    return print_expression(constraint.table, constraint.source.text, pretty, BOOL).text
+    return print_expression(constraint.table, constraint.source.text, style, BOOL).text
 
 
-def constraint_definition(constraint: Constraint, pretty: bool = False) -> str:
+def constraint_definition(constraint: Constraint, style: Style = PLAIN) -> str:
     """Return a constraint without its name, as in ALTER TABLE ... ADD."""
     source, table = constraint.source, constraint.table
     if isinstance(source, Index):
         words = "PRIMARY KEY" if source.is_primary else "UNIQUE"
         return f"{words} ({_column_list(table, constraint.columns)}){_included(table, source)}"
-    text = _foreign_key(constraint) if isinstance(source, ForeignKey) else f"CHECK ({check_text(constraint, pretty)})"
+    text = (
+        _foreign_key(constraint, style)
+        if isinstance(source, ForeignKey)
+        else f"CHECK ({check_text(constraint, style)})"
+    )
     return text if source.validated else f"{text} NOT VALID"
 
 
-def _foreign_key(constraint: Constraint) -> str:
+def _foreign_key(constraint: Constraint, style: Style) -> str:
     key, parent = constraint.source, constraint.parent
     if parent is None:
         target = quote_name(key.parent) + f"({', '.join(map(quote_name, key.parent_columns))})" * bool(
             key.parent_columns
         )
     else:
-        target = f"{parent.text}({_column_list(parent, constraint.parent_columns)})"
+        target = f"{parent.text(style.qualified)}({_column_list(parent, constraint.parent_columns)})"
     parts = [f"FOREIGN KEY ({_column_list(constraint.table, constraint.columns)}) REFERENCES {target}"]
     parts += ["MATCH FULL"] * key.match_full
     actions = ("UPDATE", key.on_update), ("DELETE", key.on_delete)
@@ -101,7 +107,7 @@ def _included(table: Relation, index: Index) -> str:
     return f" INCLUDE ({_column_list(table, (each + 1 for each in index.included))})" if index.included else ""
 
 
-def index_keys(relation: Relation, pretty: bool = False) -> list[str]:
+def index_keys(relation: Relation, style: Style = PLAIN) -> list[str]:
     """Return the key columns and expressions of an index, followed by its included columns."""
     table, index, keys = relation.table, relation.source, []
     assert table is not None, "an index must have a table"
@@ -109,25 +115,31 @@ def index_keys(relation: Relation, pretty: bool = False) -> list[str]:
         if position < FIRST_EXPRESSION:
             keys.append(_column_list(table, (position + 1,)))
         else:
-            printed = print_expression(table, index.expressions[position - FIRST_EXPRESSION].text, pretty)
+            printed = print_expression(table, index.expressions[position - FIRST_EXPRESSION].text, style)
             keys.append(printed.text if printed.kind == CALL else f"({printed.text})")
     return keys
 
 
-def index_definition(relation: Relation, pretty: bool = False) -> str:
+def index_definition(relation: Relation, style: Style = PLAIN) -> str:
     """Return the CREATE INDEX of an index."""
     table, index = relation.table, relation.source
     assert table is not None, "an index must have a table"
-    keys = index_keys(relation, pretty)[: len(index.columns)]
+    keys = index_keys(relation, style)[: len(index.columns)]
     ordered = ", ".join(key + " DESC" * (offset in index.descending) for offset, key in enumerate(keys))
-    target = table.text if pretty else f"{table.schema}.{quote_name(table.name)}"
-    where = index.predicate and f" WHERE {print_expression(table, index.predicate, pretty, BOOL).text}"
+    target = table.text(style.qualified or not style.pretty)
+    where = index.predicate and f" WHERE {print_expression(table, index.predicate, style, BOOL).text}"
     head = f"CREATE {'UNIQUE ' * index.unique}INDEX {quote_name(relation.name)}"
     return f"{head} ON {target} USING btree ({ordered}){_included(table, index)}{where}"
 
 
-def view_definition(view: Relation) -> str | None:
+def view_definition(view: Relation, qualified: bool = False) -> str | None:
     """Return the query of a view as it was written, or None for a system view, which has none."""
     if view.source is None:
         return None
-    return f" {(postgres_source(view.source.text) or view.source.text).strip()};"
+    text = postgres_source(view.source.text) or view.source.text
+    names = find_nodes(parse_view_query(view.source.text), ast.TableName) if qualified else ()
+    for location in sorted({each.location for each in names if not each.schema and each.location >= 0}, reverse=True):
+        if not text[:location].rstrip().endswith("."):  # Argosy's dialect accepts a schema, and forgets it.
+            text = f"{text[:location]}{PUBLIC}.{text[location:]}"
+    # The terminator must not become part of a comment.
+    return f" {text.strip()}" + ("\n;" if "--" in text.strip().rpartition("\n")[2] else ";")

@@ -11,11 +11,12 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_decoder, text_encoder
 from argosy.sql.base.postgres.types import type_of_oid
-from argosy.sql.base.system.names import quote_name, quote_text
+from argosy.sql.base.system.names import parse_name, quote_name, quote_text
+from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
-from argosy.sql.system.printing.fragments import AND, ATOM, CALL, NOT, OR, QUANTIFIED, TEST, Fragment, operand
+from argosy.sql.system.printing.fragments import AND, ATOM, CALL, NOT, OR, QUANTIFIED, TEST, Fragment, Style, operand
 from argosy.sql.system.types import OIDS, array_oid, element_oid, format_type, type_key
 
 BOOL, TEXT, VARCHAR, BPCHAR, REGCLASS = (OIDS[each] for each in ("bool", "text", "varchar", "bpchar", "regclass"))
@@ -50,6 +51,12 @@ def constant_text(value: Any, type_oid: int, modifier: int = -1) -> str:
     return text if is_bare else f"{quote_text(text)}::{name}"
 
 
+def relation_literal(schema: str, name: str, qualified: bool) -> str:
+    """Return a constant of type regclass."""
+    schema = PUBLIC * qualified if schema in ("", PUBLIC) and not find_system_relation(schema, name) else schema
+    return f"{quote_text((schema and f'{schema}.') + quote_name(name))}::regclass"
+
+
 def number_oid(value: Any) -> int:
     """Return the type that PostgreSQL gives to a number's literal."""
     return NUMERIC if not isinstance(value, int) else INT4 if -(1 << 31) <= value < 1 << 31 else INT8
@@ -58,10 +65,10 @@ def number_oid(value: Any) -> int:
 class ExpressionPrinter:
     """A printer for the expressions of one table. `source` is the text to which the locations of nodes refer."""
 
-    def __init__(self, binder: Binder, source: str, pretty: bool) -> None:
+    def __init__(self, binder: Binder, source: str, style: Style) -> None:
         self._binder = binder
         self._source = source
-        self._pretty = pretty
+        self._pretty, self._qualified = style
 
     def print(self, node: Any, target_oid: int = TEXT) -> Fragment:
         """Print a whole expression. An untyped literal gets the type `target_oid`."""
@@ -107,6 +114,8 @@ class ExpressionPrinter:
             return value
         if value.text == "NULL":
             return Fragment(constant_text(None, type_oid, modifier), ATOM, type_oid)
+        if value.literal is not None and type_oid == REGCLASS:
+            return Fragment(relation_literal(*parse_name(value.literal), self._qualified), ATOM, type_oid)
         if value.literal is not None:
             return Fragment(_literal_text(value.literal, type_oid, modifier), ATOM, type_oid)
         if value.type_oid == type_oid and modifier < 0:

@@ -10,6 +10,16 @@ ATOM, CALL, TEST, QUANTIFIED, AND, OR, NOT = "atom", "call", "test", "quantified
 _PRIORITIES = {"+": 1, "-": 1, "*": 2, "/": 2, "%": 2}
 
 
+class Style(NamedTuple):
+    """The choice of the pretty form, and of names with the schema `public`."""
+
+    pretty: bool = False
+    qualified: bool = False
+
+
+PLAIN = Style()
+
+
 class Fragment(NamedTuple):
     """A printed expression and its type's OID, which is 0 if unknown. `literal` is the text of an untyped literal."""
 

@@ -18,7 +18,7 @@ _BLANKS = {Type.BOOLEAN: False, Type.INTEGER: 0, Type.REAL: 0.0, Type.TEXT: "", 
 
 
 def table_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
-    """Return the rows of a system table as a statement sees them."""
+    """Return the rows of a system table as a statement sees them. Each ends with its `tableoid`."""
     found = context.statement_tables.get(relation.oid)
     if found is None:
         found = context.statement_tables[relation.oid] = _cached_rows(relation, context)
@@ -42,7 +42,8 @@ def _cached_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
 def _compute(relation: SystemRelation, compute: Compute, context: SystemContext) -> TableRows:
     blank = {each.name: _blank(each) for each in relation.columns}
     # A merged dictionary keeps the order of the first, and has the names that the table lacks at its end.
-    return TableRows([tuple({**blank, **row}.values())[: len(blank)] for row in compute(context)])
+    rows = (tuple({**blank, **row}.values())[: len(blank)] for row in compute(context))
+    return TableRows([(*each, relation.oid) for each in rows])
 
 
 @cache

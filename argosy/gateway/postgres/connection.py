@@ -78,10 +78,9 @@ class Connection:
             self._wake_worker()
             if not self._backend.interrupt(SqlError("08006", "connection to client lost")):
                 await self._wait_for_worker(COMMIT_SECONDS_MAX)
-        except trio.Cancelled:
-            self.terminate(SqlError("57P01", "terminating connection because the server is shutting down"))
-            raise
         finally:
+            if trio.current_effective_deadline() == -inf:
+                self.terminate(SqlError("57P01", "terminating connection because the server is shutting down"))
             self._nursery = None
             self._stop_worker()
             self._shared.input_bytes -= self._counted_bytes

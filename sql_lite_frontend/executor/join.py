@@ -58,6 +58,11 @@ class JoinMatcher(CompiledJoin):
         condition, padding = self.condition, self.right_padding
         for row, key in zip(rows, keys, strict=True):
             if matches := rows_by_key.get(key):
+                if len(matches) > BATCH_ROWS:
+                    yield output
+                    yield from self._join_in_slices(row, matches, params)
+                    output, examined = [], 0
+                    continue
                 examined += len(matches)
                 matches = [row + right_row for right_row in matches]
                 if condition is not None:
@@ -71,6 +76,17 @@ class JoinMatcher(CompiledJoin):
                 yield output
                 output, examined = [], 0
         yield output
+
+    def _join_in_slices(self, row: tuple[Any, ...], matches: Rows, params: Sequence[Any]) -> Iterator[Rows]:
+        """Yield the joined rows for one left row with many candidates, so that each batch is bounded work."""
+        condition, is_matched = self.condition, False
+        for start in range(0, len(matches), BATCH_ROWS):
+            joined = [row + right_row for right_row in matches[start : start + BATCH_ROWS]]
+            joined = joined if condition is None else condition(joined, params)
+            is_matched = is_matched or bool(joined)
+            yield joined
+        if not is_matched and self.right_padding is not None:
+            yield [row + self.right_padding]
 
 
 class HashJoin:

@@ -13,6 +13,7 @@ from functools import partial, reduce
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.floats import NAN, canonical_float
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
@@ -33,9 +34,11 @@ class Sum(Count):
         """Add a batch of non-NULL values. Raises 22003 on overflow."""
         if not values:
             return
-        if type(values[0]) is float:
+        if isinstance(values[0], float):
             try:
-                self.total = math.fsum((self.total or 0.0, *values))
+                self.total = canonical_float(math.fsum((self.total or 0.0, *values)))
+            except ValueError:  # The values include both infinities.
+                self.total = NAN
             except OverflowError:
                 raise SqlError("22003", "sum is out of range for REAL") from None
         elif type(values[0]) is int:
@@ -49,9 +52,7 @@ class Sum(Count):
 
     def result(self) -> Any:
         """Return the sum. Raises 22003 on overflow."""
-        if self.total is None or type(self.total) in (Decimal, Interval):
-            return self.total
-        return check_integer(self.total) if type(self.total) is int else check_real(self.total)
+        return check_integer(self.total) if type(self.total) is int else self.total
 
 
 class Average(Sum):
@@ -74,7 +75,7 @@ class Average(Sum):
             return normalize_numeric(DECIMAL_CONTEXT.divide(self.total, self._count))
         if type(self.total) is Interval:
             return scale(self.total.parts, Fraction(1, self._count))
-        return self.total / self._count
+        return canonical_float(self.total / self._count)
 
 
 class Total(Sum):
@@ -181,6 +182,8 @@ class Variance(Count):
         count = self.total if self._population else self.total - 1
         if count < 1:
             return None
+        if math.isnan(self._sum_squares):  # An input was infinite or NaN.
+            return NAN
         variance = check_real(self._sum_squares / count)
         return math.sqrt(variance) if self._stddev else variance
 

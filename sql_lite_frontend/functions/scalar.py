@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.floats import NAN
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import (
     DECIMAL_CONTEXT,
@@ -44,7 +45,7 @@ def round_half_away(value: Any, places: int = 0, rounding: str = ROUND_HALF_UP) 
     """Round to `places` decimal places, by default with ties away from zero."""
     if abs(places) > ROUND_PLACES_MAX:
         raise SqlError("22003", f"ROUND supports at most {ROUND_PLACES_MAX} decimal places")
-    exact = value if isinstance(value, Decimal) else Decimal(repr(value))
+    exact = value if isinstance(value, Decimal) else Decimal(repr(check_real(value)))
     if exact.as_tuple().exponent >= -places and places >= 0:  # type: ignore[operator]
         return value
     result = exact.quantize(Decimal(1).scaleb(-places), rounding=rounding, context=WIDE_CONTEXT)
@@ -94,7 +95,7 @@ def _rounding_signatures(rounding: str, round_float: Callable[[float], int]) -> 
     return [
         Signature((INT,), INT, lambda value: value),
         Signature((NUM,), NUM, lambda value: normalize_numeric(value.to_integral_value(rounding))),
-        Signature((REAL,), REAL, lambda value: float(round_float(value))),
+        Signature((REAL,), REAL, lambda value: float(round_float(check_real(value)))),
     ]
 
 
@@ -145,7 +146,7 @@ FUNCTIONS: Overloads = {
     "abs": [
         Signature((INT,), INT, lambda value: check_integer(abs(value))),
         Signature((NUM,), NUM, Decimal.copy_abs),  # `abs` would round to the default context's precision.
-        Signature((REAL,), REAL, abs),
+        Signature((REAL,), REAL, lambda value: value if value is NAN else abs(value)),
     ],
     "sign": [Signature((each,), INT, sign) for each in (INT, NUM, REAL)],
     "round": [

@@ -12,6 +12,7 @@ from math import prod
 from typing import Any
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import SPANS_MAX
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
@@ -30,8 +31,8 @@ from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 # Casts of a number to the nearest value of another type. They never reverse the order of two values.
 NEAREST_VALUE_CASTS: dict[Type, Callable[[Any], Any]] = {
-    Type.INTEGER: lambda number: max(INTEGER_MIN, min(round(number), INTEGER_MAX)),
-    Type.REAL: float,
+    Type.INTEGER: lambda number: round(max(INTEGER_MIN, min(INTEGER_MAX, number))),
+    Type.REAL: lambda number: canonical_float(float(number)),
     Type.NUMERIC: Decimal,
 }
 

@@ -47,6 +47,18 @@ def build_operation(name: str, operands: tuple[Expression, ...], result: Type) -
     return None if function is None else Operation(name, operands, result, any_nullable, function)
 
 
+def program_name(operation: Operation) -> str:
+    """Return the name of an operation in a program. PostgreSQL's arithmetic has its type there too, as in `int4:+`."""
+    return str(getattr(operation.function, "program_name", operation.name))
+
+
+def _postgres_arithmetic(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Any]]]:
+    from argosy.sql.functions.postgres.arithmetic import PROGRAM_OPERATORS
+
+    if name in PROGRAM_OPERATORS and types == (PROGRAM_OPERATORS[name][0],) * 2:
+        yield PROGRAM_OPERATORS[name]
+
+
 def _is_predicate(name: str, types: Sequence[Type]) -> bool:
     """Return whether the expression compiler implements `name` for operands of these types."""
     if name in ("and", "or"):
@@ -81,6 +93,8 @@ def _functions(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Calla
     if name in ARITHMETIC and len(types) == 2 and set(types) <= set(NUMBER_TYPES):
         widest = max(types, key=NUMBER_TYPES.index)
         yield widest, exact.ARITHMETIC[name] if widest is Type.EXACT_REAL else ARITHMETIC[name][widest]
+    elif ":" in name:
+        yield from _postgres_arithmetic(name, types)
     elif name in ("+", "-"):
         yield from _matching(times.OPERATORS[name], types)
     elif name in FUNCTION_NAMES and not (name in _ONE_TEXT_ONLY and types.count(Type.TEXT) > 1):

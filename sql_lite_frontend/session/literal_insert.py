@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.types import TEXT_FORM_TYPES, Type, TypeInfo
@@ -22,11 +23,12 @@ from argosy.sql.expression.compiler import Rows, compile_scalar
 from argosy.sql.expression.nodes import Constant, Parameter
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import adapt_literal, assignment_cast
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.insert_rows import target_positions
 from argosy.sql.session.loading import respect_fence
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
-from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.unpublished.transaction import as_loading
 
 
@@ -50,7 +52,7 @@ def insert_literals(
     if table is None:
         return None
     try:
-        compiled, param_rows = _bind(statement, table, schema)
+        compiled, param_rows = _bind(statement, table, schema, state)
         if compiled.bulk_rows is None or compiled.writer is None or compiled.prepared.uses_session:
             return None
         rows = compiled.bulk_rows(compiled.with_environment(param_rows, state.environment))
@@ -65,20 +67,25 @@ def insert_literals(
     return Result((), written.count, None, None, (), written.last_row_id)
 
 
-def _bind(statement: ast.Insert, table: Table, schema: Schema) -> tuple[Executable, Rows]:
+def _bind(statement: ast.Insert, table: Table, schema: Schema, state: TransactionState) -> tuple[Executable, Rows]:
     """Return the shared plan, and the literals in the types of their columns. Raises SqlError."""
     width = len(statement.rows[0])
     positions = tuple(target_positions(statement, table, width))
     if len(positions) != width:
         raise SqlError("21000", "the number of values does not match the number of target columns")
     columns = [table.columns[each] for each in positions]
+    pairs, is_postgres = (
+        zip(zip(*statement.rows, strict=True), columns, strict=True),
+        statement.dialect is Dialect.POSTGRES,
+    )
     values = [
-        _convert(cells, each.type) for cells, each in zip(zip(*statement.rows, strict=True), columns, strict=True)
+        _convert_postgres(cells, each, state) if is_postgres else _convert(cells, each.type) for cells, each in pairs
     ]
     types = tuple(
-        TypeInfo(column.type, not column.not_null or None in each) for column, each in zip(columns, values, strict=True)
+        TypeInfo(column.type, not column.not_null or None in each, column.declared if is_postgres else "")
+        for column, each in zip(columns, values, strict=True)
     )
-    key = ("", (table.name, positions, statement.alternative, statement.overriding, types))
+    key = ("", (table.name, positions, statement.alternative, statement.overriding, types, is_postgres))
     compiled: Executable | None = schema.plans.get(key)
     if compiled is None:
         template = replace(statement, rows=(tuple(map(ast.Parameter, range(width))),))
@@ -93,6 +100,29 @@ def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Any]:
         each.value if each.type is target or each.value is None else _converter(each.type, target)(each.value)
         for each in cells
     ]
+
+
+def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Any]:
+    from argosy.sql.base.postgres.text import text_decoder
+
+    is_zoned = Type.TIMESTAMPTZ in (column.type, column.type.element)
+    read = text_decoder(column, state.environment().zone) if is_zoned else text_decoder(column)
+    target = TypeInfo(column.type, True, column.declared)
+    return [
+        None
+        if each.value is None
+        else read(each.value)
+        if each.type is Type.UNKNOWN
+        else _postgres_converter(TypeInfo(each.type, False, each.declared), target)((each.value,))
+        for each in cells
+    ]
+
+
+@lru_cache(128)
+def _postgres_converter(source: TypeInfo, target: TypeInfo) -> Callable[[Sequence[Any]], Any]:
+    if target.type is Type.ANY:
+        raise SqlError("42804", "a column of type ANY needs a plan")
+    return compile_scalar(Site("a column").assign(Parameter(0, source.type, False, declared=source.declared), target))
 
 
 @lru_cache(128)

@@ -12,6 +12,7 @@ from struct import Struct
 from typing import Any
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.floats import canonical_float
 
 _DIMENSION = Struct("<ii")
 _SIZE = Struct("<i")
@@ -39,6 +40,7 @@ def array_encoder(code: str | None, encode: Converter | None) -> Callable[[Array
 def array_decoder(code: str | None, decode: Converter | None) -> Callable[[bytes], Array]:
     """Return the inverse of `array_encoder`."""
     unpack = None if code is None else Struct(f"<{code}").unpack
+    decode = canonical_float if code == "d" else decode
 
     def decode_array(stored: bytes) -> Array:
         offset = 1 + stored[0] * _DIMENSION.size

@@ -31,6 +31,7 @@ from typing import Any
 from uuid import UUID
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.floats import NotANumber
 from argosy.sql.base.interval import Interval, total_micros
 from argosy.sql.base.temporal import time_to_micros
 from argosy.sql.base.values import date_to_days, timestamp_to_micros
@@ -111,6 +112,7 @@ ENCODERS: dict[type, Callable[[Any], bytes]] = {
     bool: lambda value: TRUE if value else FALSE,
     int: encode_integer,
     float: encode_real,
+    NotANumber: encode_real,
     Decimal: encode_numeric,
     str: lambda value: TEXT + encode_bytes(value.encode()),
     bytes: lambda value: BLOB + encode_bytes(value),

@@ -10,6 +10,7 @@ from functools import cache
 from itertools import groupby
 from typing import Any
 
+from argosy.sql.base.floats import NAN
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
@@ -133,6 +134,8 @@ def _decode_column(
     decode = VALUE_DECODERS.get(field.type)
     if decode is not None:
         code = call(codegen.add_global(decode), code)
+    elif field.type is Type.REAL:
+        code = ast.IfExp(ast.Compare(code, [ast.Eq()], [code]), code, load(codegen.add_global(NAN)))
     if not field.nullable:
         return code
     bit = ast.BinOp(load(NULLS_VAR), ast.BitAnd(), ast.Constant(1 << position))

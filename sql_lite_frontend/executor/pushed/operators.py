@@ -67,6 +67,8 @@ class PushedPlan:
             arguments = encode_arguments(self.pushdown.slots, self._arguments(params)[0])
         except SqlError:  # It counts only if a row needs the value, which a plain scan finds out.
             return None
+        except TypeError:  # MessagePack has no form for `NAN` or for a named OID.
+            return None
         return arguments if len(arguments) <= PROGRAM_BYTES_MAX else None
 
 

@@ -11,7 +11,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import WIDE_SUM
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.checker import check_program
-from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation
+from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation, program_name
 from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
@@ -117,7 +117,7 @@ def _is_pushable(expression: Expression) -> bool:
     if name in LIKE_FUNCTIONS and not all(map(_is_short_pattern, operands[1:])):
         return False
     # The node must choose the very function that the client would call.
-    allowed = None if expression.volatile else build_operation(name, operands, expression.type)
+    allowed = None if expression.volatile else build_operation(program_name(expression), operands, expression.type)
     return allowed is not None and allowed.function is expression.function and all(map(_is_pushable, operands))
 
 
@@ -185,7 +185,7 @@ class _NodeWriter:
         else:
             for each in expression.arguments:
                 self.write(each)
-            self.nodes.append(Node(expression.name, len(expression.arguments), expression.type))
+            self.nodes.append(Node(program_name(expression), len(expression.arguments), expression.type))
 
     def _write_argument(self, expression: Expression, slot: Slot) -> None:
         self.nodes.append(Node(ARGUMENT, len(self.slots), slot.type))

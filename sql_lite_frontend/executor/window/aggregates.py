@@ -5,12 +5,14 @@ and AVG subtract the values that leave, and MIN and MAX keep the candidates for 
 time. Other aggregates, and frames with EXCLUDE, are recomputed whenever the frame loses a row.
 """
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
+from math import isfinite
 from operator import gt, lt
 from typing import Any
 
+from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, check_integer, check_real, normalize_numeric
@@ -51,21 +53,30 @@ class SlidingSum(SlidingCount):
         super().__init__()
         self._type, self._average = sql_type, average
         self._total: Any = 0
+        self._special: Counter[float] = Counter()  # the infinities and NaN, which cannot be subtracted again
 
     def add(self, value: Any) -> None:
         """Add a value to the total."""
         self._count += 1
+        if self._type is Type.REAL and not isfinite(value):
+            self._special[value] += 1
+            return
         self._total = self._total + value if self._type is Type.INTEGER else EXACT.add(self._total, Decimal(value))
 
     def remove(self, value: Any) -> None:
         """Subtract a value from the total."""
         self._count -= 1
+        if self._type is Type.REAL and not isfinite(value):
+            self._special[value] -= 1
+            return
         self._total = self._total - value if self._type is Type.INTEGER else EXACT.subtract(self._total, Decimal(value))
 
     def result(self) -> Any:
         """Return the sum or the average, or None without values. Raises 22003 on overflow."""
         if not self._count:
             return None
+        if self._special and self._special.total():
+            return canonical_float(sum(+self._special))
         if self._type is Type.INTEGER:
             return self._total / self._count if self._average else check_integer(self._total)
         total = DECIMAL_CONTEXT.divide(self._total, self._count) if self._average else self._total

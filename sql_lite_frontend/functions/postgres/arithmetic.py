@@ -4,7 +4,7 @@ The rest of bigint and NUMERIC is in sql_lite_frontend/functions/arithmetic.py. 
 """
 
 import operator
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from decimal import Decimal
 from math import inf, isfinite
 from typing import Any
@@ -109,3 +109,22 @@ OPERATORS: dict[str, dict[str, Operator]] = {
     "float4": {name: _single_operator(each) for name, each in _DOUBLE.items()},
     "float8": _DOUBLE,
 }
+
+
+def _name_operators() -> Iterator[tuple[str, tuple[Type, Operator]]]:
+    """Give a `program_name` to each operator that the other dialect lacks, and yield it with its type."""
+    storage = {
+        "int2": Type.INTEGER,
+        "int4": Type.INTEGER,
+        "numeric": Type.NUMERIC,
+        "float4": Type.REAL,
+        "float8": Type.REAL,
+    }
+    for kind, sql_type in storage.items():
+        for name, function in OPERATORS[kind].items():
+            if function is not ARITHMETIC[name][sql_type]:
+                vars(function)["program_name"] = f"{kind}:{name}"
+                yield f"{kind}:{name}", (sql_type, function)
+
+
+PROGRAM_OPERATORS = dict(_name_operators())  # for sql_lite_frontend/pushdown/operations.py

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from decimal import Decimal
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.text import text_encoder
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type
@@ -59,7 +60,7 @@ def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) ->
     value = column_default(column).value
     value = value[1] if column.type is Type.ANY and value is not None else value
     if isinstance(value, float | Decimal) and Decimal(value).is_finite():  # Its literal had one of the exact types.
-        value = Decimal(repr(value)).normalize() if isinstance(value, float) else value
+        value = Decimal(text_encoder(column)(value)) if isinstance(value, float) else value
         value = int(value) if int(value.as_tuple().exponent) >= 0 and abs(value) < 1 << 63 else value
         return constant_text(value, number_oid(value))
     return constant_text(value, number_oid(value) if type(value) is int else attribute.type_oid)

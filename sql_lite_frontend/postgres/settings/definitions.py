@@ -167,7 +167,7 @@ def _date_style(name: str, value: str) -> str:
 
 def _search_path(name: str, value: str) -> str:
     """Check a path. Schemas that do not exist are skipped, so any path that has `public` finds the same tables."""
-    if "public" in (each.strip().strip('"') for each in value.lower().split(",")):
+    if value == '""' or "public" in (each.strip().strip('"') for each in value.lower().split(",")):
         return value
     try:
         return checked_value(name, value)

@@ -293,3 +293,4 @@ class Tag:
     ETCD_WRITE_BATCH: Final = 541
     EXACT_COMMIT: Final = 542
     EXACT_COMMIT_REQUEST: Final = 543
+    PAUSE_WRITES: Final = 544

@@ -97,6 +97,7 @@ class RangeLeaderState:
     - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
     - `ttl_leases` holds the deadlines of the TTL leases in the range (`txn/leases/table.py`), or None.
     - `write_gates` holds the queues on contended keys (`txn/contention/key_queue.py`), or None if there are none.
+    - `write_pauses` holds the spans whose writes are delayed (`txn/evaluation/turns.py`), or None.
     """
 
     __slots__ = (
@@ -109,6 +110,7 @@ class RangeLeaderState:
         "parked",
         "ttl_leases",
         "write_gates",
+        "write_pauses",
         "writes_enabled",
     )
 
@@ -118,6 +120,7 @@ class RangeLeaderState:
         self.writes_enabled = False
         self.ttl_leases: object = None
         self.write_gates: dict[bytes, WriteGate] | None = None
+        self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry
         self.in_flight: dict[bytes, list[int]] = {}
         # Used as a set. An empty set takes four times as much memory, and every range has one.
         self.parked: dict[tuple[Any, ...], None] = {}

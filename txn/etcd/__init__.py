@@ -13,4 +13,5 @@
 - `watch`: streams of events.
 - `leases`: the lease calls, and the mapping of lease ids.
 - `concurrency`: the Lock and Election services.
+- `members`: the URLs of the gateways.
 """

@@ -7,7 +7,9 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.retries.pauses import pause_writers
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.txn_state import TxnState
 from argosy.txn.etcd.errors import Compacted, FutureRevision, TimedOut
 from argosy.txn.etcd.execution import Execution, condition_of, read_range, stamp
 from argosy.txn.etcd.leases import EtcdLeases, fresh_revision
@@ -41,6 +43,15 @@ from argosy.txn.requests.etcd import CONDITIONS_MAX, EtcdWrite
 
 # A write whose timestamp is overtaken this often runs as a transaction, which cannot starve (rule G1).
 COMMAND_TRIES: Final = 3
+
+
+class _Attempts:
+    """The attempts of one Txn so far. `answered` holds the identities of the Ranges that they have evaluated."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.latest: TxnState | None = None
+        self.answered: set[int] = set()
 
 
 class EtcdStore:
@@ -143,8 +154,7 @@ class EtcdStore:
     # -- A transaction (rule G4) -------------------------------------------------------------------------------------
 
     def _transact(self, request: TxnRequest, leases_first: bool) -> Coro[TxnResponse]:
-        answered: set[int] = set()
-        execution, response = yield from self.database.run(partial(self._attempt, request, leases_first, answered))
+        execution, response = yield from self.database.run(partial(self._attempt, request, leases_first, _Attempts()))
         transaction = execution.view.transaction
         revision = revision_of(transaction.timestamp)
         if execution.deferred:
@@ -153,21 +163,24 @@ class EtcdStore:
         return response
 
     def _attempt(
-        self, request: TxnRequest, leases_first: bool, answered: set[int], transaction: KvTransaction
+        self, request: TxnRequest, leases_first: bool, attempts: _Attempts, transaction: KvTransaction
     ) -> Coro[tuple[Execution, TxnResponse]]:
-        """Evaluate a Txn and buffer its writes. `answered` collects the Ranges that attempts have evaluated.
+        """Evaluate a Txn and buffer its writes.
 
         No write depends on a Range. A retry therefore leaves those that are known to work until after the commit, where
         they cannot conflict. Otherwise the contenders for a lock, who each read all its keys, would abort each other.
         """
+        if attempts.latest is not None:
+            yield from pause_writers(self.database.router, attempts.latest, transaction.state, attempts.count)
+        attempts.latest, attempts.count = transaction.state, attempts.count + 1
         execution = Execution(View(transaction), request, self.leases.native_id)
         yield from execution.decide()
         yield from execution.check(leases_first)
         ranges = {id(each) for each in execution.operations if isinstance(each, RangeRequest)}
         if any(isinstance(each, PutRequest) for each in execution.operations):
-            execution.deferred = ranges & answered
+            execution.deferred = ranges & attempts.answered
         response = yield from execution.apply()
-        answered.update(ranges)
+        attempts.answered.update(ranges)
         execution.flush()
         yield from transaction.ensure_start_ts()
         return execution, response

@@ -13,7 +13,7 @@ from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.txn.evaluation.put import evaluate_put
-from argosy.txn.evaluation.turns import wait_for_turns
+from argosy.txn.evaluation.turns import wait_for_pauses, wait_for_turns
 from argosy.txn.protocol.replies import Committed, ConditionFailed, OnePhaseRejected, StartTsTooOld
 
 # The create revision or 0 for that of this version, the number of puts, the lease, and the revision of the replaced
@@ -67,6 +67,10 @@ def admit_etcd_write(
         return Answer(StartTsTooOld(request_ts))
     gates = leader_state.write_gates
     if gates and (wait := wait_for_turns(gates, ((key,),), request_ts, now - request.arrived_at)) is not None:
+        return wait
+    if leader_state.write_pauses and (
+        wait := wait_for_pauses(leader_state, ((key,),), request_ts, request.arrived_at, now)
+    ):
         return wait
     row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
     if row is not None:

@@ -10,7 +10,7 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-from argosy.txn.evaluation.turns import end_turns, wait_for_turns
+from argosy.txn.evaluation.turns import end_turns, wait_for_pauses, wait_for_turns
 from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
 from argosy.txn.protocol.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
 
@@ -64,6 +64,8 @@ def admit_prewrite(
     leader_state, key_commit_ts = machine.active_leader_state, []
     gates = leader_state.write_gates
     if gates and (wait := wait_for_turns(gates, writes, priority, now - request.arrived_at)) is not None:
+        return wait
+    if leader_state.write_pauses and (wait := wait_for_pauses(leader_state, writes, priority, request.arrived_at, now)):
         return wait
     for key, _, _ in writes:
         row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))

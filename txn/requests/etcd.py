@@ -1,21 +1,26 @@
-"""The write of one key of the etcd key space (rule G3), and the batch in which those of one step share a log entry."""
+"""The requests of the etcd key space: the write of one key (rule G3), its batch, and the pause of a span (rule G4)."""
 
 from collections.abc import Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
 from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import ETCD_SPACE
+from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.txn.evaluation.conditional import Writers
 from argosy.txn.evaluation.etcd import ENVELOPE_BYTES, admit_etcd_write, apply_etcd_write
-from argosy.txn.protocol.validation import require
+from argosy.txn.evaluation.turns import PAUSE_SECONDS_MAX
+from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.conditional import ConditionalBatch, ConditionalCommand
 
 CONDITIONS_MAX = 8
+PAUSES_MAX = 64  # for each range; a further one replaces the oldest
+ETCD_SPACE_END = bytes((ETCD_SPACE[0] + 1,))
 ETCD_VALUE_BYTES_MAX = VALUE_BYTES_MAX - ENVELOPE_BYTES
 
 
@@ -59,7 +64,7 @@ class EtcdWrite(ConditionalCommand, Message, frozen=True, tag=Tag.ETCD_WRITE):
         return self.value is None
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Check the GC bound, wait for any intent or protected turn, and propose at the request's timestamp."""
+        """Check the GC bound, wait for any intent, protected turn or pause, and propose at the request's timestamp."""
         return admit_etcd_write(machine, request, self, now, batch_etcd_writes)
 
     def evaluate(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers) -> ApplyResult:
@@ -79,3 +84,36 @@ def batch_etcd_writes(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[byt
     commands: list[EtcdWrite] = [request.message for _, request in admitted]  # type: ignore[misc]
     batch = EtcdWriteBatch(tuple([request.ts for _, request in admitted]), tuple(commands))
     return pack_entry_header(admitted[0][1].range_version) + encode(batch), batch
+
+
+class PauseWrites(RangeQuery, Message, frozen=True, tag=Tag.PAUSE_WRITES):
+    """A request to delay the writes in [start, end) whose priority is above `priority`. The reply is Done."""
+
+    start: bytes
+    end: bytes
+    priority: int
+    seconds: float
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = 2
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(
+            are_valid_spans(((self.start, self.end),)) and ETCD_SPACE <= self.start < self.end <= ETCD_SPACE_END,
+            "a pause needs a span within the etcd key space",
+        )
+        require(0 < self.seconds <= PAUSE_SECONDS_MAX, f"a pause can last at most {PAUSE_SECONDS_MAX} seconds")
+
+    def key_access(self) -> KeyAccess:
+        """Return the span as a read, and its start as a write."""
+        return KeyAccess((), ((self.start, self.end),), ((self.start, None),))
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether the span begins in [start, end)."""
+        return start <= self.start < end
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Record the pause in the leader's memory."""
+        leader_state, pause = machine.active_leader_state, (self.start, self.end, self.priority, now + self.seconds)
+        leader_state.write_pauses = [*(leader_state.write_pauses or ()), pause][-PAUSES_MAX:]
+        return Answer(Done())

@@ -24,7 +24,7 @@ from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.intents import locked_result
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_to_admit, writes_to_check
-from argosy.txn.evaluation.turns import end_turns, wait_for_turns
+from argosy.txn.evaluation.turns import end_turns, wait_for_pauses, wait_for_turns
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
     Committed,
@@ -198,6 +198,11 @@ class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit the commit at the first of its two timestamps that no key pushes."""
+        leader_state = machine.active_leader_state
+        if leader_state.write_pauses and (
+            wait := wait_for_pauses(leader_state, self.writes, self.priority, request.arrived_at, now)
+        ):
+            return wait
         for commit_ts in (self.min_commit_ts, request.ts):
             if self._can_commit_at(machine, commit_ts):
                 return OnePhaseCommit.admit(self.replace(min_commit_ts=commit_ts), machine, request, now)

@@ -62,7 +62,7 @@ CLIENT_REQUESTS = {
     *("VerifyRows", "CompareReplicas"),
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
-    *("EtcdWrite", "ExactCommit", "ExactCommitRequest"),
+    *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("GetAccessRules", "SetAccessRules"),
     *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),

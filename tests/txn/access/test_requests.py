@@ -118,6 +118,8 @@ def key_cases():
         *cases,
         (make("EtcdWrite", ID, 1, ETCD_SPACE + KEY[1:], b"v", ()), owners),
         (make("EtcdWrite", ID, 1, ETCD_SPACE + SECRET[1:], None, ()), WRITERS),
+        (make("PauseWrites", ETCD_SPACE + b"app/", ETCD_SPACE + b"app0", 1, 0.1), owners),
+        (make("PauseWrites", ETCD_SPACE + b"app/", ETCD_SPACE + b"b", 1, 0.1), WRITERS),
         (make("Put", ID, 1, ETCD_SPACE, b"compacted"), WRITERS),
         (ScanRequest(KEY, SECRET, 0, 1, 0, False), READERS),
         (make("GrantLease", ID, 1, LEASE, 5000), owners),

@@ -1,8 +1,10 @@
 """Tests of etcd's KV and Lease services: costs, contention, limits and access control."""
 
+from random import Random
+
 import pytest
 
-from argosy.node.base.coroutine import Gather, Send
+from argosy.node.base.coroutine import Gather, Send, Sleep
 from argosy.txn.access.acting import act_as
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.etcd import errors, selection
@@ -82,6 +84,29 @@ def test_txn_over_two_ranges_is_not_starved_by_puts(run, store):
     for response in responses:
         written = [kv for kv in response.responses[2].kvs if kv.key != b"d"]
         assert [(kv.value, kv.mod_revision) for kv in written] == [(b"txn", response.revision)] * 2
+
+
+@pytest.mark.parametrize("is_leased", [False, True])
+def test_deletion_of_a_range_is_not_starved_by_puts(run, store, is_leased):
+    lease, rng, seconds = run(store.leases.grant(600)).id if is_leased else 0, Random(1), []
+
+    def hammer():
+        while not seconds:
+            yield from store.put(m.PutRequest(b"%c%d" % (rng.choice(b"adx"), rng.randrange(20)), lease=lease))
+
+    def delete():
+        yield Sleep(0.1)
+        started = store.database.router.now()
+        try:
+            assert (yield from store.delete_range(m.DeleteRangeRequest(b"a", b"z"))).deleted
+        finally:
+            seconds.append(store.database.router.now() - started)
+
+    def race():
+        yield Gather((*[hammer() for _ in range(8)], delete()))
+
+    run(race())
+    assert seconds[0] < 1.5  # in virtual time
 
 
 def branch(*operations):

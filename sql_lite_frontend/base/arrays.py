@@ -160,7 +160,8 @@ _TOKEN = re.compile(
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 
 
-def _quote(text: str) -> str:
+def quote_element(text: str) -> str:
+    """Return the text of a non-NULL element as it appears in the text of an array."""
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"' if _NEEDS_QUOTES.search(text) else text
 
 
@@ -175,7 +176,7 @@ def format_bounds(array: Array) -> str:
 
 def format_array(array: Array, write: Callable[[Any], str]) -> str:
     """Return an array as `{1,NULL,"a b"}`. `write` returns the text of a non-NULL element."""
-    parts = ["NULL" if each is None else _quote(write(each)) for each in array.items]
+    parts = ["NULL" if each is None else quote_element(write(each)) for each in array.items]
     text = _in_braces(_nest(parts, array.shape, _in_braces))
     return text if all(lower == 1 for lower, _ in array.shape) else f"{format_bounds(array)}={text}"
 

@@ -19,6 +19,7 @@ from argosy.sql.base.values import INTEGER_MAX, MICROSECOND, NUMERIC_DIGITS_MAX
 CHAR_LENGTH_MAX = 1 << 20
 FRACTION_PLACES_MAX = 6
 UNSIGNED = "INTEGER UNSIGNED"
+RECORD = "RECORD "  # the start of the declared type of a record (sql_lite_frontend/planner/sets/records.py)
 NAME_BYTES_MAX = 63
 INTEGER_RANGES = {
     "SMALLINT": (-(1 << 15), (1 << 15) - 1),

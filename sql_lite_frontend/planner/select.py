@@ -22,7 +22,7 @@ from argosy.sql.planner.query.grouping_sets import GroupingSets, with_nullable_k
 from argosy.sql.planner.query.outputs import expand_stars, finish_query, output_field, output_names, resolve_ordinal
 from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
 from argosy.sql.planner.query.windows import WindowPlanner
-from argosy.sql.planner.sets.select_list import SetPlanner
+from argosy.sql.planner.sets.select_list import SetPlanner, distinct_on
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
 
 
@@ -89,7 +89,6 @@ class SelectPlanner:
         having = None if select.having is None else self._group_binder.bind_condition(select.having)
         if not (keys or select.grouping_sets or self._aggregates or having is not None):
             source = self._windows.attach(self._group_binder.attach_applies(source), lambda each: each)
-            source = self._set_calls.attach(source)
         else:
             if not select.grouping_sets:
                 self._add_dependent_keys(*expressions, *order, having, *self._windows.inputs, *self._set_calls.inputs)
@@ -104,7 +103,11 @@ class SelectPlanner:
             if having is not None and select.having is not None:
                 source = plan.Filter(source, self._rebind_to_groups(having, select.having.location))
             rebind = partial(self._rebind_to_groups, location=-1)
-            source = self._set_calls.attach(self._windows.attach(source, rebind), rebind)
+            source = self._windows.attach(source, rebind)
+            self._set_calls.rebind(rebind)
+        if distinct_keys and self._select.order_by and self._set_calls.can_follow(order):
+            source, distinct_keys = distinct_on(source, order, select.order_by, distinct_keys), 0
+        source = self._set_calls.attach(source)
         return finish_query(source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys)
 
     def _bind_order(self, outputs: list[ast.SelectItem]) -> tuple[ast.Select, list[Expression], int]:

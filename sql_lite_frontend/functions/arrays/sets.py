@@ -1,13 +1,16 @@
 """The functions that return rows. Each returns an iterable of tuples, which is read one batch at a time."""
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import tzinfo
 from itertools import count
 from typing import Any
 
 from argosy.sql.base import json_text
-from argosy.sql.base.arrays import Array
+from argosy.sql.base.arrays import Array, quote_element
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.text import text_decoder
+from argosy.sql.base.types import JSON_TYPES, Type
 
 Row = tuple[Any, ...]
 _SEPARATORS = re.compile(r"[\s,:]*")
@@ -83,3 +86,36 @@ def json_members(name: str, as_text: bool, text: str) -> Iterator[Row]:
 def json_keys(name: str, text: str) -> Iterator[Row]:
     """Yield the keys of a JSON object."""
     return (each[:1] for each in json_members(name, False, text))
+
+
+def _array_text(source: str, are_documents: bool) -> str:
+    """Rewrite a JSON array in the text format of arrays."""
+    parts = []
+    for value, each in _json_parts("", "[", source):
+        if value is None or (isinstance(value, list) and not are_documents):
+            parts.append("NULL" if value is None else _array_text(each, False))
+        else:
+            parts.append(quote_element(value if isinstance(value, str) and not are_documents else each))
+    return "{" + ",".join(parts) + "}"
+
+
+def _column_text(source: str, kind: Type) -> str | None:
+    """Return the text from which a column of a record reads a member of a JSON object."""
+    if source == json_text.NULL:
+        return None
+    if kind.element and source[0] == "[":
+        return _array_text(source, kind.element in JSON_TYPES)
+    return str(json_text.load(source)) if source[0] == '"' and kind not in JSON_TYPES else source
+
+
+def json_records(name: str, columns: Mapping[str, Any], text: str | None, zone: tzinfo) -> Iterator[Row]:
+    """Yield a row for an object or, in a function named `…set`, for each object of an array.
+
+    `columns` maps the keys to anything that has a column's type.
+    """
+    readers = {key: text_decoder(each, zone) for key, each in columns.items()}
+    is_set = name.endswith("set")
+    for (each,) in json_elements(name, False, text or "[]") if is_set else [(text or "{}",)]:
+        members = dict(json_members(name, False, each))
+        texts = {key: _column_text(members.get(key, json_text.NULL), column.type) for key, column in columns.items()}
+        yield tuple(None if part is None else readers[key](part) for key, part in texts.items())

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import JOINS_MAX
 from argosy.sql.base.system.relations import find_system_relation
+from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
+from argosy.sql.parser.postgres.expression.casts import cast, column_type
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, rule, strings, unsupported
 from argosy.sql.parser.postgres.output_names import output_name
 
@@ -44,7 +46,7 @@ def _table(translator: "Translator", fields: Node) -> ast.FromItem:
 
 def _subquery(translator: "Translator", fields: Node) -> ast.DerivedTable:
     (alias, columns), is_lateral = _alias(fields), "lateral" in fields
-    query = translator.query(fields["subquery"])
+    query = (translator.queries.subquery if is_lateral else translator.query)(fields["subquery"])
     return ast.DerivedTable(query, alias or translator.queries.unused_alias(), columns, False, lateral=is_lateral)
 
 
@@ -54,13 +56,24 @@ def _function(translator: "Translator", fields: Node) -> ast.TableFunction:
     for each in fields["functions"]:
         node, definitions = each["List"]["items"]
         calls.append(translator.expression(node))
-        if definitions:
-            raise unsupported("a column definition list", calls[-1].location)
         if not isinstance(calls[-1], ast.Call):
             raise unsupported("this kind of expression in FROM", calls[-1].location)
+        if listed := definitions.get("List", {}).get("items") or fields.get("coldeflist"):
+            calls[-1] = _with_columns(translator, calls[-1], listed)
         alias = alias or output_name({"val": node})
     call = calls[0] if len(calls) == 1 else ast.Call("rows from", tuple(calls), calls[0].location, dialect=POSTGRES)
     return ast.TableFunction(call, alias, columns, call.location, "ordinality" in fields)
+
+
+def _with_columns(translator: "Translator", call: ast.Call, definitions: Sequence[Node]) -> ast.Call:
+    """Attach a column definition list to a call. Each column is written as a cast of its name to its type."""
+    columns = []
+    for each in definitions:
+        fields = each["ColumnDef"]
+        translator.check_fields(fields, "a column definition list", "colname", "typeName", "is_local")
+        name = ast.Constant(fields["colname"], Type.TEXT, translator.location(fields))
+        columns.append(cast(name, column_type(translator, fields["typeName"]), name.location))
+    return ast.Call("with columns", (call, *columns), call.location, dialect=POSTGRES)
 
 
 def _join(translator: "Translator", fields: Node) -> ast.JoinedTable:
@@ -77,6 +90,6 @@ def _join(translator: "Translator", fields: Node) -> ast.JoinedTable:
 _RULES = {
     "RangeVar": rule(_table, "catalogname", "schemaname", "relname", "inh", "relpersistence", "alias"),
     "RangeSubselect": rule(_subquery, "subquery", "alias", "lateral"),
-    "RangeFunction": rule(_function, "functions", "alias", "lateral", "ordinality", "is_rowsfrom"),
+    "RangeFunction": rule(_function, "functions", "alias", "lateral", "ordinality", "is_rowsfrom", "coldeflist"),
     "JoinExpr": rule(_join, "jointype", "larg", "rarg", "quals", "usingClause", "isNatural", "alias"),
 }

@@ -35,6 +35,9 @@ def bind_array_agg(node: ast.Call, bind: Callable[[Any], Expression]) -> tuple[p
         argument = Operation("case", (passes, argument, Constant(None, Type.NULL)), value.type, True)
     keys = [bind(each.expression) for each in node.order_by]
     order = tuple((each.descending, each.nulls_first) for each in node.order_by)
+    if node.distinct and any(each != value for each in keys):
+        message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"
+        raise SqlError("42P10", message, node.location)
     if node.distinct and not keys:  # PostgreSQL finds duplicates by sorting, and applications rely on that order.
         keys, order = [value], ((False, False),)
     if keys:

@@ -117,6 +117,8 @@ class FromPlanner:
     def _query(self, item: ast.DerivedTable | ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
         if isinstance(item, ast.TableFunction):
             return plan_table_function(self._context, item, outer_scope)
+        if item.lateral:  # For the WITH queries that it reads, it is one level further in, like any other subquery.
+            outer_scope = OuterScope(self._context, QueryScope(outer_scope))
         if item.is_cte and outer_scope is not None:
             outer_scope = None if item.levels_up is None else outer_scope.beyond(item.levels_up)
         return self._context.plan_query(self._context, item.query, outer_scope)

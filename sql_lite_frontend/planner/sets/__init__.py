@@ -3,7 +3,7 @@
 nodes.py         their plan nodes
 lateral.py       joins whose right side uses columns of the left side
 functions.py     the table of set-returning functions, and their type rules
-records.py       the rows of a function with several columns, as single values
+records.py       rows as single values, and rows from JSON objects
 from_items.py    functions in FROM
 select_list.py   set-returning functions in the select list
 """

@@ -11,6 +11,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.postgres.casts import resolve_unknown
 from argosy.sql.planner.sets.functions import find_set_function
+from argosy.sql.planner.sets.records import bind_json_records
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
 
 
@@ -41,6 +42,11 @@ def _one_row(value: Any) -> list[tuple[Any]]:
 
 
 def _bind(call: ast.Call, clause: ClauseBinder) -> plan.SetCall:
+    if call.name == "with columns":
+        inner, *columns = call.arguments
+        return bind_json_records(
+            tuple(map(clause.bind, inner.arguments)), columns, clause.binder.site(inner.name, call.location)
+        )
     if (bind_call := find_set_function(call.name)) is not None:
         return bind_call(tuple(map(clause.bind, call.arguments)), clause.binder.site(call.name, call.location))
     value = resolve_unknown(clause.bind(call))

@@ -60,7 +60,7 @@ def _fits(args: Arguments, kinds: Sequence[PgType]) -> bool:
     )
 
 
-def _convert(args: Arguments, signatures: Iterable[str], site: Site) -> tuple[Arguments, list[PgType]]:
+def convert_to_signature(args: Arguments, signatures: Iterable[str], site: Site) -> tuple[Arguments, list[PgType]]:
     """Convert arguments to the first list of type names that they fit, and return them with its types."""
     for signature in signatures:
         if _fits(args, kinds := [named_type(each) for each in signature.split()]):
@@ -76,7 +76,7 @@ def define_set(
     @set_function(name)
     def bind(args: Arguments, site: Site) -> SetCall:
         fields = tuple(result_field(column, named_type(kind)) for column, kind in columns.items())
-        return SetCall(name, _convert(args, signatures, site)[0], fields, function, strict)
+        return SetCall(name, convert_to_signature(args, signatures, site)[0], fields, function, strict)
 
 
 def _only_array(args: Arguments, site: Site) -> Expression:
@@ -102,7 +102,7 @@ def _expand(args: Arguments, site: Site) -> SetCall:
 
 @set_function("generate_subscripts")
 def _subscripts(args: Arguments, site: Site) -> SetCall:
-    array, (rest, _) = first_array(args, site), _convert(args[1:], ("int4", "int4 bool"), site)
+    array, (rest, _) = first_array(args, site), convert_to_signature(args[1:], ("int4", "int4 bool"), site)
     return SetCall(site.name, (array, *rest), (result_field("", INT4),), sets.subscripts)
 
 
@@ -114,7 +114,7 @@ _TIME_SERIES = ["timestamptz timestamptz interval", "timestamp timestamp interva
 def _series(args: Arguments, site: Site) -> SetCall:
     """Bind `generate_series`. Dates become timestamptz, unless the other bound is a timestamp."""
     order = -1 if any(each.type is Type.TIMESTAMP for each in args) else 1
-    args, kinds = _convert(args, _NUMBER_SERIES + _TIME_SERIES[::order], site)
+    args, kinds = convert_to_signature(args, _NUMBER_SERIES + _TIME_SERIES[::order], site)
     start, stop, step = (*args, implicit(Constant(1, Type.INTEGER, "INT4"), kinds[0], site)) if len(args) == 2 else args
     value, increment = result_field("", kinds[0]), result_field("", kinds[-1])
     if value.type is Type.INTEGER:

@@ -1,22 +1,28 @@
-"""The rows of a function with several columns, as single values in the select list.
+"""Records: the rows of a function as single values in the select list, and rows that are read from JSON objects.
 
-There are no composite types. Such a value is text in PostgreSQL's format for records, and its declared type lists the
-names and types of its columns, so that `(value).name` can read one back.
+There are no composite types. A record as a value is text in PostgreSQL's format for records, and its declared type
+lists the names and types of its columns, so that `(value).name` can read one back.
 """
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
+from argosy.sql.base.declared import RECORD
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_decoder, text_encoder
 from argosy.sql.base.postgres.types import TYPES_BY_NAME, pg_type_of
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.functions.arrays.sets import json_records
+from argosy.sql.parser import ast
+from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.postgres.casts import type_of
 from argosy.sql.planner.postgres.registry import Arguments, Site, form
+from argosy.sql.planner.sets.functions import convert_to_signature
 
-RECORD = "RECORD "
+JSON_RECORD_FUNCTIONS = ("json_to_record", "json_to_recordset", "jsonb_to_record", "jsonb_to_recordset")
 _NEEDS_QUOTES = re.compile(r'[(),"\\\s]|\A\Z', re.ASCII)
 _MEMBER = re.compile(r'(?:"((?:[^"]++|"")*+)"|([^,)]*+))[,)]')
 
@@ -59,3 +65,22 @@ def _field(args: Arguments, site: Site) -> Expression:
         return decode(quoted.replace('""', '"').replace("\\\\", "\\"))
 
     return Operation(f"field_{name.value}", (record,), result.type, True, read, declared=result.declared)
+
+
+@form(*JSON_RECORD_FUNCTIONS)
+def _without_columns(_: Arguments, site: Site) -> Expression:
+    message = 'a column definition list is required for functions returning "record"'
+    raise SqlError("42601", message, site.location, f"write FROM {site.name}(…) AS t (name type, …)")
+
+
+def bind_json_records(args: Arguments, columns: Sequence[ast.Cast], site: Site) -> SetCall:
+    """Bind a function in FROM that has a column definition list. Each column is a cast of its name to its type."""
+    if site.name not in JSON_RECORD_FUNCTIONS:
+        message = 'a column definition list is only allowed for functions returning "record"'
+        raise SqlError("42601", message, site.location)
+    (document,), _ = convert_to_signature(args, (site.name.partition("_")[0],), site)
+    types = {each.argument.value: each for each in columns}
+    if len(types) < len(columns):
+        raise SqlError("42701", "a column name is specified more than once", site.location)
+    fields = tuple(Field(name, each.type, True, declared=each.declared) for name, each in types.items())
+    return SetCall(site.name, (document, site.zone()), fields, partial(json_records, site.name, types), strict=False)

@@ -1,6 +1,6 @@
 """Planning of set-returning functions in the select list, in ORDER BY and in GROUP BY."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -9,6 +9,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder
 
 
@@ -58,15 +59,32 @@ class SetPlanner:
             self._values[key] = call.fields[0] if len(call.fields) == 1 else as_record(call.fields)
         return self._values[key]
 
-    def attach(self, source: Any, rebind: Callable[[Expression], Expression] = lambda each: each) -> Any:
-        """Return `source` with the results of the new calls. `rebind` rewrites each argument over its fields."""
+    def rebind(self, rewrite: Callable[[Expression], Expression]) -> None:
+        """Rewrite the arguments of the new calls, for a source with other fields."""
+        self._pending = [replace(each, arguments=tuple(map(rewrite, each.arguments))) for each in self._pending]
+
+    def can_follow(self, order: Sequence[Expression]) -> bool:
+        """Return whether there are new calls, and no sort key needs them. They then run after DISTINCT ON."""
+        return bool(self._pending) and nodes.referenced_fields(*order).keys().isdisjoint(self.results)
+
+    def attach(self, source: Any) -> Any:
+        """Return `source` with the results of the new calls."""
         for level in sorted({self.levels[each.fields[0]] for each in self._pending}):
-            calls = (each for each in self._pending if self.levels[each.fields[0]] == level)
             source = plan.ProjectSet(
-                source, tuple(replace(each, arguments=tuple(map(rebind, each.arguments))) for each in calls)
+                source, tuple(each for each in self._pending if self.levels[each.fields[0]] == level)
             )
         self._pending = []
         return source
+
+
+def distinct_on(source: Any, order: Sequence[Expression], items: Sequence[ast.OrderByItem], count: int) -> Any:
+    """Sort `source`, and keep the first of the rows that agree in the first `count` sort keys."""
+    fields = tuple(output_field(each, "order") for each in order)
+    keys = tuple(
+        plan.SortKey(field, each.descending, each.nulls_first) for field, each in zip(fields, items, strict=True)
+    )
+    rows = plan.Project(source, (*source.fields, *order), (*source.fields, *fields))
+    return plan.DistinctOn(plan.Sort(rows, keys), fields[:count])
 
 
 def _calls_in(node: Any) -> Iterator[ast.Call]:

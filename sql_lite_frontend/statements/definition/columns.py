@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.declared import RECORD
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
@@ -29,6 +30,8 @@ ROW_ID_COLUMN = Column("row id", Type.INTEGER, True, hidden=True)
 
 def build_column(table: Table, definition: ast.ColumnDef, state: TransactionState, rng: Rng) -> Coro[Column]:
     """Return a new column for `table`, and create the sequence that it owns, if any."""
+    if definition.declared.startswith(RECORD):
+        raise SqlError("42P16", f'column "{definition.name}" has pseudo-type record', definition.location)
     column = Column(
         definition.name,
         definition.type,

@@ -132,3 +132,12 @@ def test_size_of_an_array_is_limited(pg, items, text):
 def test_endless_functions_produce_batches(pg):
     text = "SELECT count(*) FROM (SELECT 1 FROM unnest(ARRAY[1, 2]) a, generate_series(a, 9000000000) LIMIT $1) rows"
     assert pg.value(text, 3 * BATCH_ROWS) == 3 * BATCH_ROWS
+
+
+def test_arrays_are_sorted_and_grouped_in_temporary_files(pg, monkeypatch):
+    text = "SELECT ARRAY[n % 500, NULLIF(n % 2, 0)], count(*) FROM generate_series(1, 2000) n GROUP BY 1 ORDER BY 1"
+    expected, blocks, encode = pg(text), [], BlockCodec.encode
+    monkeypatch.setattr("argosy.sql.executor.operators.OPERATOR_MEMORY_MAX", 20_000)
+    monkeypatch.setattr(BlockCodec, "encode", lambda codec, rows: blocks.append(rows) or encode(codec, rows))
+    assert pg(text) == expected
+    assert blocks and len(expected) == 500

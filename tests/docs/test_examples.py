@@ -6,6 +6,7 @@ Each page runs in its own temporary directory:
   starts with `test_` is called with the `argosy_cluster` fixture.
 - The `sql` blocks run in order, on one database. A `text` block directly after one is the result of its last statement.
 - The addresses of the documented local cluster are replaced with the address of a one-node cluster.
+- docs/postgres.md needs a gateway, so tests/live/postgres/test_frameworks.py runs it.
 
 Use a `text` block for a fragment that cannot run.
 """
@@ -66,7 +67,7 @@ def test_the_examples_are_found():
     assert list(command_lines("make"))
 
 
-@pytest.mark.parametrize("page", pages_with(PYTHON_BLOCK))
+@pytest.mark.parametrize("page", [each for each in pages_with(PYTHON_BLOCK) if each != "docs/postgres.md"])
 def test_python_examples(page, tmp_path, monkeypatch, argosy_cluster):
     monkeypatch.chdir(tmp_path)
     text = PAGES[page]

@@ -100,8 +100,14 @@ class WriteBuffer:
     def _duplicate_key_error(self, index: Index, value: bytes) -> SqlError:
         """Return the unique violation for the row or index entry `value`."""
         constraint = "the primary key" if index.is_primary else f"unique index {index.name}"
-        key = format_stored_key(self._table, index, value)
-        return SqlError("23505", f"duplicate key {key} violates {constraint} of table {self._table.name}")
+        table, name = self._table, index.name or self._table.primary_key_constraint
+        message = f"duplicate key {format_stored_key(table, index, value)} violates {constraint} of table {table.name}"
+        return SqlError("23505", message).for_postgres(
+            f'duplicate key value violates unique constraint "{name}"',
+            detail=f"Key {format_stored_key(table, index, value, postgres=True)} already exists.",
+            table=table.name,
+            constraint=name,
+        )
 
 
 def _too_many_writes_error() -> SqlError:

@@ -84,4 +84,8 @@ def _violation_error(table: Table, check: Check, key: tuple[Any, ...]) -> SqlErr
     message = (
         f"row {format_key(table, table.primary_key, key)} violates check constraint {check.name} of table {table.name}"
     )
-    return SqlError("23514", message, hint=f"CHECK {check.text}"[:HINT_CHARS_MAX])
+    return SqlError("23514", message, hint=f"CHECK {check.text}"[:HINT_CHARS_MAX]).for_postgres(
+        f'new row for relation "{table.name}" violates check constraint "{check.name}"',
+        table=table.name,
+        constraint=check.name,
+    )

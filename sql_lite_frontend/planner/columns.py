@@ -84,7 +84,7 @@ def enforce_not_null(column: Column, value: Expression) -> Expression:
         return value
 
     def refuse(_: bool) -> None:
-        raise SqlError("23502", f"column {column.name} cannot be NULL")
+        raise SqlError("23502", f"column {column.name} cannot be NULL").for_postgres(column=column.name)
 
     violation = Operation("refuse_null", (Constant(True, value.type),), value.type, False, refuse)
     return Operation("coalesce", (value, violation), value.type, False)

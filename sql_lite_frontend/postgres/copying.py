@@ -21,6 +21,7 @@ from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.postgres_ast import Copy
 from argosy.sql.planner.columns import column_position
+from argosy.sql.postgres.errors import name_table
 from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.statements import cached_statement
 from argosy.sql.postgres.transactions import Transactions
@@ -289,6 +290,7 @@ class CopyIn:
                 yield from within(partial(self._insert_batch, rows[start : start + size]), writes=True)
         except SqlError as error:
             error.offset, error.fields["context"] = None, f"COPY {self._table.name}"
+            name_table(error, self._table.name)
             if error.state == "54000":
                 error.hint = "split the data; COPY into an empty table has no limit"
             raise

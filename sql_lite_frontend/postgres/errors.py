@@ -1,8 +1,30 @@
 """Errors and notices as PostgreSQL's clients expect them."""
 
+import re
 from typing import NamedTuple
 
-from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.base.errors import SqlError
+
+# The engine raises these errors in many places, with the same few forms. Each maps to PostgreSQL's form.
+_WORDINGS = {
+    "42P01": (
+        (r"(?:table|view|sequence) (.+) does not exist", r'relation "\1" does not exist'),
+        (r"(.+) is not a table or alias in this statement", r'missing FROM-clause entry for table "\1"'),
+    ),
+    "42P07": ((r"(?:table|view|sequence|index) (.+) already exists", r'relation "\1" already exists'),),
+    "42701": ((r"column (.+) of (.+) already exists", r'column "\1" of relation "\2" already exists'),),
+    "42703": (
+        (r"column (.+) named in (.+) does not exist(.*)", r'column "\1" named in \2 does not exist\3'),
+        (r"column (.+) does not exist in table (.+)", r'column "\1" of relation "\2" does not exist'),
+        (r"column (.+) of (.+) does not exist", r'column "\1" of relation "\2" does not exist'),
+        (r"column ([^.]+) does not exist", r'column "\1" does not exist'),
+    ),
+    "42704": (
+        (r"(index|constraint) (\S+) does not exist", r'\1 "\2" does not exist'),
+        (r"table (.+) has no constraint (.+)", r'constraint "\2" of relation "\1" does not exist'),
+    ),
+}
+_REWORDED_CHARS_MAX = 400
 
 
 class Notice(NamedTuple):
@@ -28,12 +50,22 @@ def client_error(error: SqlError, offset: int | None = None, committing: bool = 
     elif state == "40001" and "detail" not in fields:
         fields["detail"], hint = message, "The transaction might succeed if retried."
         message = "could not serialize access due to concurrent update"
+    elif '"' not in message and len(message) <= _REWORDED_CHARS_MAX:
+        matches = ((re.fullmatch(pattern, message), form) for pattern, form in _WORDINGS.get(state, ()))
+        message = next((match.expand(form) for match, form in matches if match), message)
     if "table" in fields:
         fields.setdefault("schema", "public")
     position = None if offset is None or error.offset is None else offset + error.offset
-    result = SqlError(state, message, position, "" if hint == UNKNOWN_TABLE_HINT else hint)
+    result = SqlError(state, message, position, "" if "SHOW " in hint else hint)  # That is the other dialect's SHOW.
     result.fields = fields
     return result
+
+
+def name_table(error: SqlError, table: str) -> None:
+    """Complete a not-null violation, which knows only its column, with the table that the statement writes."""
+    if error.state == "23502" and "column" in error.fields and "table" not in error.fields:
+        subject = f'column "{error.fields["column"]}" of relation "{table}"'
+        error.for_postgres(f"null value in {subject} violates not-null constraint", table=table)
 
 
 def in_failed_transaction() -> SqlError:

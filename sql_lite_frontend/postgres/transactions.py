@@ -9,6 +9,7 @@ from argosy.sql.executor.transaction_state import DEFAULT_MODES, Modes, PendingW
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.postgres.advisory import lock_lost
+from argosy.sql.postgres.errors import name_table
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.session.loading import reclaim
 from argosy.sql.session.result import Result, translate_errors
@@ -86,7 +87,12 @@ class Transactions(Session):
     def _execute_statement(
         self, parsed: CachedStatement, params: tuple[Any, ...], state: TransactionState
     ) -> Coro[Result]:
-        return self._checked((yield from super()._execute_statement(parsed, params, state)))
+        try:
+            return self._checked((yield from super()._execute_statement(parsed, params, state)))
+        except SqlError as error:
+            if isinstance(parsed.statement, ast.Insert | ast.Update):
+                name_table(error, parsed.statement.table.name)
+            raise
 
     def _checked(self, result: Result) -> Result:
         if self._check is not None:

@@ -87,6 +87,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         context.state.schedule(backfill=Backfill(index.name, table.id, existing[1].id))
         return
     if existing is not None and statement.if_not_exists:
+        context.state.session.notify(f'relation "{existing[1].name}" already exists, skipping', "42P07")
         return
     index = replace(index, name=(yield from choose_index_name(context, table, index, statement.location)))
     is_retry = transaction.priority != transaction.start_ts or bool(context.loading.scanned_tables)

@@ -44,19 +44,26 @@ def entry_layout(table: Table, index: Index) -> RowLayout:
     return row_layout(tuple(table.key_column(index, position).type for position in table.stored_columns(index)))
 
 
-def format_key(table: Table, columns: Sequence[int], values: Row) -> str:
-    """Format key columns and their values for a message, as in `(a, b) = (1, 'x')`."""
-    return _format_values(table.column_names(columns), values)
+def format_key(table: Table, columns: Sequence[int], values: Row, postgres: bool = False) -> str:
+    """Format key columns and their values for a message, as in `(a, b) = (1, 'x')`, or PostgreSQL's `(a, b)=(1, x)`."""
+    return _format_values(table.column_names(columns), values, postgres)
 
 
-def _format_values(names: str, values: Row) -> str:
+def _format_values(names: str, values: Row, postgres: bool) -> str:
     values = tuple(each[1] if isinstance(each, tuple) else each for each in values)  # A tuple has the type ANY.
     texts = [repr(each) if isinstance(each, str | bytes) else str(each) for each in values]
+    texts = list(map(_postgres_text, values)) if postgres else texts
     truncated = (each if len(each) <= SHOWN_CHARS_MAX else f"{each[:SHOWN_CHARS_MAX]}…" for each in texts)
-    return f"({names}) = ({', '.join(truncated)})"
+    return f"({names}){'=' if postgres else ' = '}({', '.join(truncated)})"
 
 
-def format_stored_key(table: Table, index: Index, stored: bytes) -> str:
+def _postgres_text(value: Any) -> str:
+    if value is None or isinstance(value, bool):
+        return {None: "null", True: "t", False: "f"}[value]
+    return f"\\x{value.hex()}" if isinstance(value, bytes) else str(value)
+
+
+def format_stored_key(table: Table, index: Index, stored: bytes, postgres: bool = False) -> str:
     """Format the key columns of a stored row or index entry, as `format_key` does."""
     stored_columns = table.stored_columns(index)
     fields = [
@@ -64,7 +71,7 @@ def format_stored_key(table: Table, index: Index, stored: bytes) -> str:
         for each in index.columns
     ]
     (values,) = compile_decoder(entry_layout(table, index), fields, None)([(b"", stored)], ())
-    return _format_values(table.key_names(index), values)
+    return _format_values(table.key_names(index), values, postgres)
 
 
 class IndexEncoder:

@@ -120,7 +120,15 @@ class Link:
         """Return the 23503 error for a child's value."""
         subject = f"foreign key {self.key.name} of table {self.child.name}"
         message = f"key {format_key(self.child, self.positions, value)} {problem}, which violates {subject}"
-        return SqlError("23503", message, hint=hint)
+        key = format_key(self.child, self.positions, value, postgres=True)
+        return SqlError("23503", message, hint=hint).for_postgres(
+            f'insert or update on table "{self.child.name}" violates foreign key constraint "{self.key.name}"',
+            detail=f"Key {key} {problem}."
+            if None in value
+            else f'Key {key} is not present in table "{self.key.parent}".',
+            table=self.child.name,
+            constraint=self.key.name,
+        )
 
     def missing_parent(self, value: Value) -> SqlError:
         """Return the error for a child whose value no parent has."""
@@ -135,7 +143,14 @@ class Link:
             f"key {key} of table {self.parent.name} is still referenced from table {self.child.name}, which violates "
             f"foreign key {self.key.name}"
         )
-        return SqlError("23503", message, hint="delete or change the referencing rows first")
+        key, child = format_key(self.parent, self.parent_positions, value, postgres=True), self.child.name
+        return SqlError("23503", message, hint="delete or change the referencing rows first").for_postgres(
+            f'update or delete on table "{self.parent.name}" violates foreign key constraint "{self.key.name}" on '
+            f'table "{child}"',
+            detail=f'Key {key} is still referenced from table "{child}".',
+            table=child,
+            constraint=self.key.name,
+        )
 
     def without_parent(self, values: Sequence[Value], transaction: KvTransaction) -> Coro[list[Value]]:
         """Return those of `values` that no parent has."""

@@ -69,6 +69,7 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
     """
     name, location = action.member.name, action.member.location
     if action.if_exists and not has_column(table, name):
+        context.state.session.notify(f'column "{name}" of relation "{table.name}" does not exist, skipping')
         return
     column = table.columns[find_column(table, action.member)]
     if len(table.visible_columns) == 1:

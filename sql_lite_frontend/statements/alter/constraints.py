@@ -136,6 +136,8 @@ def drop_constraint(context: SchemaContext, table: Table, action: changes.DropMe
     elif not action.if_exists:
         message = f"table {table.name} has no constraint {name}" if name else f"table {table.name} has no primary key"
         raise SqlError("42704", message, location, "SHOW CREATE TABLE lists the constraints")
+    else:
+        context.state.session.notify(f'constraint "{name}" of relation "{table.name}" does not exist, skipping')
 
 
 def require_no_nulls(context: SchemaContext, table: Table, position: int, hint: str = "") -> Coro[None]:
@@ -144,7 +146,11 @@ def require_no_nulls(context: SchemaContext, table: Table, position: int, hint: 
     def check(rows: Rows) -> Coro[None]:
         if (None,) in rows:
             message = f"column {table.columns[position].name} of table {table.name} would be NULL in existing rows"
-            raise SqlError("23502", message, hint=hint or "update or delete those rows first")
+            raise SqlError("23502", message, hint=hint or "update or delete those rows first").for_postgres(
+                f'column "{table.columns[position].name}" of relation "{table.name}" contains null values',
+                table=table.name,
+                column=table.columns[position].name,
+            )
         yield from ()
 
     yield from context.for_each_batch(table, (table_fields(table, nullable=True)[position],), check)

@@ -21,6 +21,7 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
         return
     kind = yield from context.schema.kind_of(context.transaction, target.name)
     if not kind and statement.if_exists:
+        context.state.session.notify(f'relation "{target.name}" does not exist, skipping')
         return
     if not kind or (statement.kind == "view" and kind != "view"):
         raise (yield from context.missing(statement.kind, target, UNKNOWN_TABLE_HINT))
@@ -72,6 +73,8 @@ def _add(context: SchemaContext, table: Table, action: changes.Add) -> Coro[None
     elements = action.elements
     for definition in elements.columns:
         if action.if_not_exists and has_column(table, definition.name):
+            message = f'column "{definition.name}" of relation "{table.name}" already exists, skipping'
+            context.state.session.notify(message, "42701")
             return
         table = yield from columns.add_column(context, table, definition)
     if elements.primary_key:

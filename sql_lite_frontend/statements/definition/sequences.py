@@ -35,6 +35,7 @@ def create_sequence(statement: ast.CreateSequence, state: TransactionState, rng:
     """Execute CREATE SEQUENCE. Raises 42P07 or 22023."""
     name, options = statement.name.name, dict(statement.options)
     if statement.if_not_exists and (yield from Schema(caching=False).kind_of(state.transaction, name)):
+        state.session.notify(f'relation "{name}" already exists, skipping', "42P07")
         return
     if "name" in options:
         raise SqlError("42601", "SEQUENCE NAME is allowed only in an identity column", statement.name.location)
@@ -189,6 +190,8 @@ def drop_sequences(statement: ast.DropSequence, state: TransactionState, rng: Rn
     for each in statement.names:
         if not statement.if_exists or (yield from Schema(caching=False).sequence(state.transaction, each.name)):
             yield from drop_sequence(each.name, statement.cascade, state, rng)
+        else:
+            state.session.notify(f'sequence "{each.name}" does not exist, skipping')
 
 
 def drop_sequence(name: str, cascade: bool, state: TransactionState, rng: Rng) -> Coro[None]:

@@ -23,6 +23,7 @@ def create_table(statement: ast.CreateTable, state: TransactionState, rng: Rng, 
         return
     if kind := (yield from Schema(caching=False).kind_of(transaction, name)):
         if statement.if_not_exists:
+            state.session.notify(f'relation "{name}" already exists, skipping', "42P07")
             return
         hint = "use CREATE TABLE IF NOT EXISTS to ignore an existing table"
         raise SqlError("42P07", f"{kind} {name} already exists", statement.table.location, hint)

@@ -32,6 +32,8 @@ def drop(context: SchemaContext, statement: Drop) -> Coro[None]:
             raise (
                 yield from context.missing(kind, each, f"use DROP {kind.upper()} IF EXISTS to ignore a missing {kind}")
             )
+        else:
+            context.state.session.notify(f'{kind} "{each.name}" does not exist, skipping')
     names, sequences = {each.name for each in targets}, list[str]()
     for each in targets:
         for view in (yield from dependent_views(context, each.name)):
@@ -90,6 +92,8 @@ def _drop_named_index(context: SchemaContext, name: ast.TableName, statement: Dr
     elif not statement.if_exists:
         hint = "use DROP INDEX IF EXISTS to ignore a missing index"
         raise SqlError("42704", f"index {name.name} does not exist", name.location, hint)
+    else:
+        context.state.session.notify(f'index "{name.name}" does not exist, skipping')
 
 
 def drop_index(context: SchemaContext, table: Table, index: Index, cascade: bool, location: int) -> Coro[Table]:

@@ -81,4 +81,11 @@ def unique_entries(table: Table, encoder: IndexEncoder, rows: Rows) -> dict[byte
 def duplicate_key_error(table: Table, index: Index, entry: bytes) -> SqlError:
     """Return the error for a unique index that cannot be built."""
     key = format_stored_key(table, index, entry)
-    return SqlError("23505", f"cannot create unique index {index.name}: table {table.name} has duplicate key {key}")
+    message = f"cannot create unique index {index.name}: table {table.name} has duplicate key {key}"
+    name = index.name or table.primary_key_constraint
+    return SqlError("23505", message).for_postgres(
+        f'could not create unique index "{name}"',
+        detail=f"Key {format_stored_key(table, index, entry, postgres=True)} is duplicated.",
+        table=table.name,
+        constraint=name,
+    )

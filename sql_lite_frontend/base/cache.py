@@ -5,6 +5,8 @@ from typing import Any
 
 from argosy.sql.base.limits import LONG_STATEMENT_CHARS, LONG_STATEMENTS_CACHED
 
+LONG_CHARS_CACHED = 4 << 20  # all long statements but the latest
+
 
 class StatementCache(OrderedDict[Any, Any]):
     """A cache that evicts its oldest entries, and keeps only a few entries of long statements.
@@ -15,14 +17,16 @@ class StatementCache(OrderedDict[Any, Any]):
 
     def __init__(self) -> None:
         super().__init__()
-        self._long_keys: deque[Any] = deque()
+        self._long_keys: deque[tuple[Any, int]] = deque()  # with the length of each text
 
     def add(self, key: Any, value: Any, text: str, capacity: int) -> None:
         """Cache `value`, which was derived from `text`, and keep at most `capacity` entries."""
         self[key] = value
         if len(text) > LONG_STATEMENT_CHARS:
-            self._long_keys.append(key)
-            if len(self._long_keys) > LONG_STATEMENTS_CACHED:
-                self.pop(self._long_keys.popleft(), None)
+            keys = self._long_keys
+            while len(keys) >= LONG_STATEMENTS_CACHED or sum(length for _, length in keys) > LONG_CHARS_CACHED:
+                if (oldest := keys.popleft()[0]) != key:
+                    self.pop(oldest, None)
+            keys.append((key, len(text)))
         if len(self) > capacity:
             self.popitem(last=False)

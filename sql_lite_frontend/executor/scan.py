@@ -22,7 +22,7 @@ from argosy.sql.expression.compiler import (
     compile_scalar,
     compile_values,
 )
-from argosy.sql.expression.nodes import Expression, Field, conjoin, split_conjuncts
+from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter, conjoin, split_conjuncts
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, NULL, encode_tuple, encode_value, prefix_end
@@ -381,8 +381,29 @@ def build_map(source: OperatorFactory, function: BatchFunction | None) -> Operat
 
 def build_values(node: plan.Values) -> OperatorFactory:
     """Return the operator factory for a Values node. Rows are compiled in batches to bound the function size."""
-    lists = [compile_values(node.rows[start : start + BATCH_ROWS]) for start in range(0, len(node.rows), BATCH_ROWS)]
+    compile_rows = _compile_by_column if len(node.rows) > 1 and node.fields else compile_values
+    lists = [compile_rows(node.rows[start : start + BATCH_ROWS]) for start in range(0, len(node.rows), BATCH_ROWS)]
     return lambda execution: InMemoryScan(rows(execution.params) for rows in lists)
+
+
+def _compile_by_column(rows: Sequence[Sequence[Any]]) -> Callable[[Sequence[Any]], Rows]:
+    """Compile rows like `compile_values`, but generate no code for a column of only constants and parameters."""
+    columns = list(zip(*rows, strict=True))
+    is_bare = [set(map(type, each)) <= {Constant, Parameter} for each in columns]
+    others = [each for each, bare in zip(columns, is_bare, strict=True) if not bare]
+    compute = compile_values(list(zip(*others, strict=True)))
+
+    def evaluate(params: Sequence[Any]) -> Rows:
+        computed = zip(*compute(params), strict=True)
+        values = (
+            [each.value if type(each) is Constant else params[each.position] for each in cells]
+            if bare
+            else next(computed)
+            for cells, bare in zip(columns, is_bare, strict=True)
+        )
+        return list(zip(*values, strict=True))
+
+    return evaluate
 
 
 def compile_bulk_values(node: plan.Values) -> Callable[[ParamRows], Rows]:

@@ -44,6 +44,10 @@ class ParameterSpec:
         return params
 
 
+class OtherVersion(Exception):
+    """The refusal to plan a statement whose parameter types hold only for another catalog version. Nothing ran."""
+
+
 @dataclass(frozen=True, slots=True)
 class CachedStatement:
     """A parsed statement with its text and its parameter specification.
@@ -57,6 +61,7 @@ class CachedStatement:
     dialect: Dialect = Dialect.ARGOSY
     param_types: tuple[TypeInfo, ...] | None = None
     plan_key: tuple[str, Any] | None = None
+    only_version: bytes | None = None  # Under any other catalog version, execution raises `OtherVersion`.
 
     def to_positional(self, params: Parameters) -> Sequence[Any]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""

@@ -2,17 +2,20 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
+from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.columns import coerce_to_column, column_position, generated_column_error, output_fields
 from argosy.sql.planner.stored.defaults import bind_default, default_sequence
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.planner.uniform_values import UNIFORM_ROWS_MIN, uniform_column
 from argosy.sql.storage.catalog import Table
 
 
@@ -50,6 +53,8 @@ class InsertRows:
             return plan.Project(query.root, row, output_fields(row))
         self._given = target_positions(statement, self._table, len(statement.rows[0]))
         clause, rows = ClauseBinder(self._context, Scope()), []
+        if self._site is not None and len(statement.rows) >= UNIFORM_ROWS_MIN:
+            return self._by_column(clause)
         for cells in statement.rows:
             location = cells[0].location if cells else -1
             self._check_width(len(cells), location)
@@ -57,6 +62,30 @@ class InsertRows:
             values = {position: clause.bind(cell) for position, cell in pairs if not isinstance(cell, ast.Default)}
             rows.append(self._full_row(values, location))
         return plan.Values(output_fields(rows[0]), tuple(rows))
+
+    def _by_column(self, clause: ClauseBinder) -> plan.Project:
+        """Plan a long VALUES list, whose rows have one length, with one conversion for each uniform column."""
+        rows, location = self._statement.rows, self._statement.table.location
+        self._check_width(len(rows[0]), location)
+        columns, fields, values = [], [], {}
+        for position, cells in zip(self._given, zip(*rows, strict=True), strict=True):
+            bind = partial(self._bind_cell, clause, position)
+            is_interval = self._columns[position].type is Type.INTERVAL  # Its fields decide how a literal is read.
+            uniform = None if is_interval else uniform_column(cells, self._context.param_types, bind)
+            if uniform is None:
+                columns.append([bind(each) for each in cells])
+                fields.append(Field("value", self._columns[position].type, any(each.nullable for each in columns[-1])))
+            else:
+                columns.append(list(uniform.cells))
+                fields.append(uniform.field)
+            values[position] = fields[-1] if uniform is None else bind(uniform.value)
+        row = tuple(values.get(each) or self._default(each) for each in range(len(self._columns)))
+        return plan.Project(plan.Values(tuple(fields), tuple(zip(*columns, strict=True))), row, output_fields(row))
+
+    def _bind_cell(self, clause: ClauseBinder, position: int, cell: Any) -> Expression:
+        if isinstance(cell, ast.Default):
+            return self._default(position)
+        return self._given_value(position, clause.bind(cell), cell.location)
 
     def _check_width(self, actual: int, location: int) -> None:
         if actual != len(self._given):

@@ -12,10 +12,12 @@ from argosy.sql.base.postgres.types import pg_type_of
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import OtherVersion
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
 from argosy.sql.postgres.errors import in_failed_transaction
+from argosy.sql.postgres.inlined import Inlined, plan_template
 from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import display_name
 from argosy.sql.postgres.state import PostgresState
@@ -27,6 +29,7 @@ from argosy.sql.postgres.statements import (
     describe_plan,
     planned_part,
     require_parameter_types,
+    undescribed,
 )
 from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.planned import current_schema
@@ -116,6 +119,27 @@ class Commands:
             portal.columns, portal.column_types = EXPLAIN_COLUMNS if is_explain else result.columns, result.column_types
         portal.count = result.count
         return result
+
+    def _run_inlined(self, portal: Portal, statement: Inlined) -> Coro[Result]:
+        template, state = statement.template, self._transactions.state
+        if template.plan is None or template.plan.version != self._engine.schemas.latest.version:
+            template.plan = yield from self._transactions.within(partial(plan_template, template, self._engine))
+        prepared, values = template.plan.prepared, tuple(statement.values)
+        if template.plan.quoted:
+            values = template.plan.decode(statement.values, self._state.text_style(state).zone)
+        if prepared is not None and values is not None:
+            try:
+                return (yield from self._run_in_engine(portal, prepared, values))
+            except OtherVersion:
+                template.plan = None
+            except SqlError as error:
+                error.offset = None  # It refers to the template.
+                raise
+        (source,) = self._engine.parse_script(statement.text)
+        portal.prepared = undescribed(source)
+        if isinstance(source.statement, pg.Refused):
+            raise source.statement.error.with_traceback(None)
+        return (yield from self._run_in_engine(portal, portal.prepared, ()))
 
     # -- Transactions ------------------------------------------------------------------------------------------------
 
@@ -340,6 +364,7 @@ def _runs_outside_blocks(statement: Any) -> bool:
 
 
 _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Any]]] = {
+    Inlined: Commands._run_inlined,
     ast.TransactionStmt: Commands._control_transaction,
     **dict.fromkeys(_SAVEPOINT_COMMANDS, Commands._use_savepoint),
     ast.SetTransaction: Commands._set_transaction,

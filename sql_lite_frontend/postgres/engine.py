@@ -4,6 +4,7 @@ from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.parser.postgres.script import PostgresStatement, parse_script
+from argosy.sql.parser.postgres.templates import Templates
 from argosy.sql.session.session import SqlEngine
 
 
@@ -17,6 +18,7 @@ class PostgresEngine(SqlEngine):
     def __init__(self, router: Router) -> None:
         super().__init__(router)
         self._scripts = StatementCache()
+        self.templates = Templates()
 
     def parse_script(self, text: str) -> list[PostgresStatement]:
         """Parse any number of statements, or return them from the cache. Raises SqlError."""

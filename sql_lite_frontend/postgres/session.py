@@ -18,6 +18,7 @@ from argosy.sql.postgres.commands import Commands
 from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import client_error
+from argosy.sql.postgres.inlined import Inlined
 from argosy.sql.postgres.portals import NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import REPORTED, display_name, seconds_of
 from argosy.sql.postgres.settings.formats import TextStyle
@@ -74,6 +75,8 @@ class PostgresSession:
         """Return the statements of a Query. Like any Query, this ends the unnamed statement and portal."""
         self._objects.statements.remove("")
         self._objects.portals.remove("")
+        if match := self._engine.templates.match(text):
+            return [PostgresStatement(Inlined(text, *match), 0, text, 0, match[0].source.tag)]
         return self._parse(text)
 
     def _parse(self, text: str) -> list[PostgresStatement]:

@@ -17,7 +17,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteExecutor
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
+from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.views import expand_views, load_views
@@ -52,6 +52,8 @@ def execute_planned(
         schema = yield from current_schema(engine, state, prefetch_key)
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.table_sizes and (yield from _is_outdated(compiled.prepared, state))):
+        if parsed.only_version not in (None, schema.version):
+            raise OtherVersion
         if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
             binder = partial(Binder, param_types=parameter_types(params), param_positions=parsed.param_spec.positions)
             write = write_sqlite_sequence(parsed.statement, binder, params, state, engine.rng)

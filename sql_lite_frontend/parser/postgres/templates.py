@@ -53,7 +53,7 @@ class Template:
 
 
 class Templates:
-    """A cache of templates by shape."""
+    """A cache of templates by shape. It holds True for a shape that was seen once, and False if there is none."""
 
     def __init__(self) -> None:
         self._by_shape = StatementCache()
@@ -70,9 +70,9 @@ class Templates:
             return None
         shape = parts, tuple(map(_kind, literals))
         template: Template | bool | None = self._by_shape.get(shape)
-        if template is None or (
-            isinstance(template, Template) and any(literals[position] != each for position, each in template.fixed)
-        ):
+        if template is None:  # A template costs two parses, which only a shape that returns can repay.
+            self._by_shape.add(shape, True, text, STATEMENT_CACHE_SIZE)
+        elif template is True or (template and any(literals[position] != each for position, each in template.fixed)):
             template = _build(text, parts, literals) or False
             self._by_shape.add(shape, template, text, STATEMENT_CACHE_SIZE)
         if not isinstance(template, Template):

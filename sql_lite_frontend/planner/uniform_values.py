@@ -1,0 +1,83 @@
+"""The columns of a long VALUES list whose cells all have one form, such as a literal or `$n::integer`.
+
+Binding and compiling a cell costs far more than storing it. Such a column therefore holds only the bare literals or
+parameters, and one expression converts them all.
+"""
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter
+from argosy.sql.parser import ast
+
+UNIFORM_ROWS_MIN = 8
+_READS_CLOCK = re.compile(r"\s*(?:now|today|tomorrow|yesterday)\s*", re.IGNORECASE)
+
+
+class UniformColumn(NamedTuple):
+    """The bare `cells` of a column, the `field` that holds them, and the AST of the value in terms of that field."""
+
+    cells: Sequence[Expression]
+    field: Field
+    value: Any
+
+
+def uniform_column(
+    cells: Sequence[Any], param_types: Sequence[TypeInfo], infer: Callable[[Any], object]
+) -> UniformColumn | None:
+    """Return the uniform form of a column, if it has one. `infer` binds a cell, which gives its parameter a type."""
+    given = [each for each in cells if type(each) is not ast.Constant or each.value is not None]
+    forms = {(each.type, each.declared, each.digits, each.scale) if type(each) is ast.Cast else None for each in given}
+    if len(forms) != 1:
+        return None
+    leaves = [each.argument if type(each) is ast.Cast else each for each in cells]
+    others = [each for each in leaves if type(each) is not ast.Constant or each.value is not None]
+    kinds = set(map(type, others))
+    if kinds == {ast.Constant}:
+        info = _literal_type(others)
+    elif kinds == {ast.Parameter} and type(given[0].argument if None not in forms else given[0]) is ast.Parameter:
+        info = _parameter_type([each.name for each in others], param_types, lambda: infer(given[0]))
+    else:
+        return None
+    if info is None:
+        return None
+    bare = [
+        Constant(each.value, info.type) if type(each) is ast.Constant else Parameter(each.name, info.type, True)
+        for each in leaves
+    ]
+    field = Field("value", info.type, True, declared=info.declared)
+    value = ast.ResolvedColumn(field, given[0].location)
+    return UniformColumn(bare, field, value if None in forms else replace(given[0], argument=value))
+
+
+def _literal_type(literals: Sequence[ast.Constant]) -> TypeInfo | None:
+    kind, declared = literals[0].type, {each.declared for each in literals}
+    if any(each.type is not kind for each in literals):
+        return None
+    if kind is Type.UNKNOWN and any(len(each.value) < 20 and _READS_CLOCK.fullmatch(each.value) for each in literals):
+        return None
+    return TypeInfo(kind, True, declared.pop() if len(declared) == 1 else "")
+
+
+def _parameter_type(
+    positions: list[int], types: Sequence[TypeInfo], infer_first: Callable[[], object]
+) -> TypeInfo | None:
+    """Return the common type of the parameters. Those that have none get the type that the first one is inferred as."""
+    distinct = {types[each] for each in positions}
+    if len(distinct) == 1 and types[positions[0]].type is Type.UNKNOWN:
+        assert isinstance(types, list), "inferring a parameter's type needs a list to record it in"
+        infer_first()
+        for each in positions:
+            types[each] = types[positions[0]]
+        distinct = {types[positions[0]]}
+    kinds = {each.type for each in distinct}
+    if (
+        len(distinct) > 1
+        and kinds == {Type.INTEGER}
+        and {each.declared for each in distinct} <= {"SMALLINT", "INT4", ""}
+    ):
+        return TypeInfo(Type.INTEGER, True)  # Some drivers choose the width of an integer by its value.
+    return distinct.pop() if len(distinct) == 1 and Type.UNKNOWN not in kinds else None

@@ -1,0 +1,66 @@
+"""Statements that differ only in their literals share a plan, and give the same answers as without that."""
+
+import pytest
+
+from argosy.sql.parser.postgres.templates import Templates
+from argosy.sql.postgres import engine
+from argosy.sql.postgres.engine import PostgresEngine
+from tests.sql.postgres.parser.test_statements import answer_lines
+from tests.sql.support.postgres_client import PostgresClient
+
+
+def match(text: str):
+    templates = Templates()
+    assert templates.match(text) is None
+    return templates.match(text)
+
+
+def test_only_the_values_of_columns_become_parameters():
+    template, values = match("""SELECT 1, "a'2" FROM t3 WHERE a=-4 AND b IN ('it''s', 5.0) AND c LIKE 'x%' LIMIT 6""")
+    assert values == [-4, "it's", 5]
+    assert (
+        template.source.text == """SELECT 1, "a'2" FROM t3 WHERE a= $1  AND b IN ( $2 ,  $3 ) AND c LIKE 'x%' LIMIT 6"""
+    )
+
+
+@pytest.mark.parametrize(
+    "literal", ["E'a\\'' ", "'a'\n'b'", "1 -- '\n", "$$1$$", "date '2020-01-01'", "'a", "1; SELECT 2"]
+)
+def test_irregular_text_has_no_template(literal):
+    assert match(f"SELECT * FROM t WHERE a = {literal}") is None
+
+
+def test_a_known_shape_is_not_parsed(pg, monkeypatch):
+    pg("CREATE TABLE t (id int PRIMARY KEY, s text)")
+    for number in range(5):
+        if number == 2:
+            monkeypatch.delattr(engine, "parse_script")
+        assert pg(f"INSERT INTO t VALUES ({number}, 'n{number}')") == "INSERT 0 1"
+        assert pg(f"SELECT s FROM t WHERE id = {number}") == [(f"n{number}",)]
+
+
+@pytest.mark.parametrize("kind", ["smallint", "numeric(4, 1)", "real", "varchar(3)", "char(3)", "date", "timestamptz"])
+def test_a_template_gives_the_answers_of_the_text(pg, kind):
+    pg(f"SET TIME ZONE 'Asia/Tokyo'; CREATE TABLE t (v {kind}); CREATE INDEX ON t (v)")
+    literals = ("1", "-2147483648", "99999", "0.15", "'1'", "'a  '", "'abcd'", "'2020-01-02 03:04'", "'today'")
+    forms = ("INSERT INTO t VALUES ({})", "UPDATE t SET v = {0} WHERE v <> {0}", "DELETE FROM t WHERE v IN ({0}, {0})")
+    for literal in literals:
+        for form in forms:
+            text, answers = form.format(literal) + " RETURNING v", []
+            for each in (f"{text} -- as text", text, text):
+                pg("BEGIN")
+                answers.append(answer_lines(pg, each))
+                pg("ROLLBACK")
+            assert answers[0] == answers[2], text
+        answer_lines(pg, forms[0].format(literal))
+
+
+def test_a_literal_follows_the_type_that_another_gateway_gives_its_column(pg):
+    other = PostgresClient(PostgresEngine(pg.engine.database.router), pg.wait)
+    pg("CREATE TABLE t (v date)")
+    insert = "INSERT INTO t VALUES ('2020-01-02 03:04') RETURNING v"
+    assert [pg.text(insert) for _ in range(3)] == [[("2020-01-02",)]] * 3
+    other("DROP TABLE t; CREATE TABLE t (v timestamp)")
+    assert [pg.text(insert) for _ in range(3)] == [[("2020-01-02 03:04:00",)]] * 3
+    other("DROP TABLE t")
+    assert pg.error(f" {insert}").offset == pg.error(f" {insert}").offset == insert.index("t VALUES") + 1

@@ -56,7 +56,7 @@ def plan_template(template: Template, engine: EngineResources, state: Transactio
         known: TemplatePlan = template.plan
         return known
     if not schema.caching or schema.version is None:
-        return TemplatePlan(schema.version)
+        return TemplatePlan(b"")  # No catalog has this version, so a later statement tries again.
     try:
         spec = undescribed(source, template.types).parsed.param_spec
         planned = yield from prepare_statement(source.statement, spec, schema, state, template.types)

@@ -3,12 +3,12 @@
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from argosy.sql.base.declared import ColumnType, split_declared
+from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import resolve_postgres_type
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.nodes import POSTGRES, SCHEMAS, Node, call, rule, strings, unsupported
+from argosy.sql.parser.postgres.nodes import POSTGRES, SCHEMAS, Node, rule, strings, unsupported
 from argosy.sql.parser.query.lowering import check_collation
 
 if TYPE_CHECKING:
@@ -62,10 +62,6 @@ def cast(value: Any, target: ColumnType, location: int) -> Any:
             for each in value.arguments
         )
         value = replace(value, arguments=items) if items else ast.Constant("{}", Type.UNKNOWN, value.location)
-    elif isinstance(value, ast.Constant) and value.type is Type.UNKNOWN and target.declared.startswith("INTERVAL "):
-        # The fields also say what a bare number means, as in INTERVAL '1' DAY.
-        units = ast.Constant(split_declared(target.declared)[0].partition(" ")[2].lower(), Type.TEXT)
-        value = value if element else call("interval", (replace(value, type=Type.TEXT), units), location)
     return ast.Cast(
         value, target.type, location, target.type is Type.BLOB, target.declared, POSTGRES, target.digits, target.scale
     )

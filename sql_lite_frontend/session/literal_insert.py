@@ -46,9 +46,10 @@ def insert_literals(
     """Execute the statement if it is an INSERT of literals. Returns None, having done nothing, if it needs a plan."""
     if not _is_literal_insert(statement):
         return None
-    table = yield from schema.table(
-        state.transaction, (yield from schema.spelling(state.transaction, statement.table.name))
-    )
+    name = statement.table.name
+    if statement.dialect is Dialect.ARGOSY:
+        name = yield from schema.spelling(state.transaction, name)
+    table = yield from schema.table(state.transaction, name)
     if table is None:
         return None
     try:

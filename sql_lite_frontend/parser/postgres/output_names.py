@@ -4,7 +4,14 @@ from argosy.sql.parser.postgres.expression.calls import keyword_name
 from argosy.sql.parser.postgres.nodes import Node, unwrap
 
 UNNAMED = "?column?"
-_FIXED_NAMES = {"A_ArrayExpr": "array", "RowExpr": "row", "CoalesceExpr": "coalesce", "GroupingFunc": "grouping"}
+_FIXED_NAMES = {
+    "A_ArrayExpr": "array",
+    "RowExpr": "row",
+    "CoalesceExpr": "coalesce",
+    "GroupingFunc": "grouping",
+    "JsonObjectConstructor": "json_object",
+    "JsonArrayConstructor": "json_array",
+}
 _SUBQUERY_NAMES = {"EXISTS_SUBLINK": "exists", "ARRAY_SUBLINK": "array"}
 
 

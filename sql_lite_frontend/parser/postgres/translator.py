@@ -11,12 +11,12 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.expression import calls, casts, operators, values
+from argosy.sql.parser.postgres.expression import calls, casts, operators, sql_json, values
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, syntax_name, unsupported, unwrap
 from argosy.sql.parser.postgres.queries import QueryTranslator
 from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
 
-_EXPRESSION_RULES: dict[str, Rule] = {**values.RULES, **casts.RULES, **operators.RULES, **calls.RULES}
+_EXPRESSION_RULES: dict[str, Rule] = {**values.RULES, **casts.RULES, **operators.RULES, **calls.RULES, **sql_json.RULES}
 _CONTINUATION_BYTE = re.compile(rb"[\x80-\xbf]")
 
 

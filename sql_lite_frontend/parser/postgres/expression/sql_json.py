@@ -1,0 +1,44 @@
+"""The translation of the standard's JSON_OBJECT and JSON_ARRAY to PostgreSQL's older functions."""
+
+from typing import TYPE_CHECKING, Any
+
+from argosy.sql.base.types import Type
+from argosy.sql.parser.postgres.expression.casts import cast
+from argosy.sql.parser.postgres.nodes import Node, call, rule, unsupported
+
+if TYPE_CHECKING:
+    from argosy.sql.parser.postgres.translator import Translator
+
+
+def _object(translator: "Translator", fields: Node) -> Any:
+    pairs = (each["JsonKeyValue"] for each in fields.get("exprs", ()))
+    parts = [part for each in pairs for part in (translator.expression(each["key"]), _value(translator, each["value"]))]
+    return _construct(translator, "object", parts, fields)
+
+
+def _array(translator: "Translator", fields: Node) -> Any:
+    parts = [_value(translator, each["JsonValueExpr"]) for each in fields.get("exprs", ())]
+    return _construct(translator, "array", parts, fields)
+
+
+def _value(translator: "Translator", fields: Node) -> Any:
+    if fields["format"]["format_type"] != "JS_FORMAT_DEFAULT":
+        raise unsupported("FORMAT JSON", translator.location(fields["format"]), "cast the value to json")
+    return translator.expression(fields["raw_expr"])
+
+
+def _construct(translator: "Translator", kind: str, parts: list[Any], fields: Node) -> Any:
+    location = translator.location(fields)
+    if parts and "absent_on_null" in fields:
+        raise unsupported(f"JSON_{kind.upper()} without NULL ON NULL", location, f"use json_build_{kind}")
+    if "output" not in fields:
+        return call(f"json_build_{kind}", tuple(parts), location)
+    target = translator.column_type(fields["output"]["typeName"])
+    prefix = "jsonb" if target.type is Type.JSONB else "json"
+    return cast(call(f"{prefix}_build_{kind}", tuple(parts), location), target, location)
+
+
+RULES = {
+    "JsonObjectConstructor": rule(_object, "exprs", "output", "absent_on_null"),
+    "JsonArrayConstructor": rule(_array, "exprs", "output", "absent_on_null"),
+}

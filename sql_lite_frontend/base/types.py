@@ -84,6 +84,13 @@ class TypesWithArrays(tuple[TypeInfo, ...]):
     __slots__ = ()
 
 
+class PreciseTypeInfo(TypeInfo):
+    """The type of a result column that comes straight from a column of type NUMERIC(digits, scale)."""
+
+    digits: int
+    scale: int
+
+
 # Ordered from narrowest to widest. Arithmetic on two types gives the wider one.
 NUMBER_TYPES = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)
 TEMPORAL_TYPES = (Type.DATE, Type.TIMESTAMP, Type.TIMESTAMPTZ)

@@ -18,6 +18,7 @@ class Field:
     position: int = -1  # column position in the table
     literal: bool = False  # whether `is_literal` holds for all of its values
     declared: str = ""  # the declared type, such as CHAR(2), if it says more than `type`
+    precision: tuple[int, int] | None = None  # the digits and the scale of a NUMERIC column that has them
 
     def __str__(self) -> str:
         return f"{self.table}.{self.name}" if self.table else self.name

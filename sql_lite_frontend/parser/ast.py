@@ -198,6 +198,7 @@ class OrderByItem:
     expression: Any
     descending: bool
     nulls_first: bool
+    dialect: Dialect = Dialect.ARGOSY
 
 
 @dataclass(frozen=True, slots=True)

@@ -137,7 +137,15 @@ class Scan:
 def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple[Field, ...]:
     """Return new fields for all columns of a table. `nullable` makes them all nullable, for an outer join."""
     return tuple(
-        Field(each.name, each.type, nullable or not each.not_null, alias, position, declared=each.declared)
+        Field(
+            each.name,
+            each.type,
+            nullable or not each.not_null,
+            alias,
+            position,
+            declared=each.declared,
+            precision=(each.digits, each.scale) if each.digits else None,
+        )
         for position, each in enumerate(table.columns)
     )
 

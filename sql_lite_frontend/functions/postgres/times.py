@@ -8,7 +8,7 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
-from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, to_local
+from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, read_interval, to_local
 from argosy.sql.functions.library import times
 from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.postgres.shared import restated, share, shared
@@ -137,6 +137,7 @@ def _negated(add: Callable[..., Any], *arguments: Any) -> Any:
 
 
 _define_families()
+define("interval", "text text", "interval", read_interval)
 define("neg -", "interval", "interval", times.negate)
 define("date_add", "timestamptz interval", "timestamptz", _add_in, context="zone")
 define("date_subtract", "timestamptz interval", "timestamptz", partial(_negated, _add_in), context="zone")

@@ -10,6 +10,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.coercion import sort_value
 from argosy.sql.planner.postgres.casts import is_untyped
 from argosy.sql.planner.postgres.operators import condition
 from argosy.sql.planner.postgres.registry import Arguments, Site, form
@@ -33,7 +34,7 @@ def bind_array_agg(node: ast.Call, bind: Callable[[Any], Expression]) -> tuple[p
     if test is not None:
         passes = condition(bind(test), Site("filter", node.location))
         argument = Operation("case", (passes, argument, Constant(None, Type.NULL)), value.type, True)
-    keys = [bind(each.expression) for each in node.order_by]
+    keys = [sort_value(bind(each.expression), each) for each in node.order_by]
     order = tuple((each.descending, each.nulls_first) for each in node.order_by)
     if node.distinct and any(each != value for each in keys):
         message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"

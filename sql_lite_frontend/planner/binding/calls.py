@@ -206,6 +206,8 @@ def _pair(args: tuple[Expression, ...], location: int) -> Expression:
 
 def _common_declared(values: Sequence[Expression]) -> str:
     declared = {each.declared for each in values if each.type is not Type.NULL}
+    if declared == {"SMALLINT", "INT4"}:
+        return "INT4"
     return declared.pop() if len(declared) == 1 else ""
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.declared import make_fit, padded_length
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import (
     ARRAY_TYPES,
@@ -129,6 +130,13 @@ def to_result(expression: Expression) -> Expression:
     return to_client_type(expression)
 
 
+def sort_value(expression: Expression, item: ast.OrderByItem) -> Expression:
+    """Return the value that an item of ORDER BY sorts by, given its bound expression."""
+    if expression.type is Type.JSONB and item.dialect is Dialect.POSTGRES:
+        expression = postgres_rules().in_sort_order(expression)
+    return expression
+
+
 def replace_with_fields(expression: Expression, fields: Mapping[Expression, Field]) -> Expression:
     """Replace each part of the expression that is already computed, such as a group key, by the field that holds it."""
     replacements: dict[Expression, Expression] = {
@@ -198,8 +206,9 @@ def can_read(text: str, sql_type: Type) -> bool:
 def adapt_literal(expression: Expression, sql_type: Type) -> Expression | None:
     """Return a literal in the type that its context expects, or None if it is no such literal.
 
-    A quoted literal can be read as any type, and 0 and 1 can be read as BOOLEAN. A text parameter can stand only for
-    the types that are written in quotes, so that passing "1" for a number remains an error.
+    A quoted literal can be read as any type, and 0 and 1 can be read as BOOLEAN unless they have a declared type.
+    A text parameter can stand only for the types that are written in quotes, so that passing "1" for a number remains
+    an error.
     """
     if sql_type in TEXT_FORM_TYPES or sql_type.element:
         return cast(expression, sql_type, -1) if is_text_literal(expression) else None
@@ -207,7 +216,7 @@ def adapt_literal(expression: Expression, sql_type: Type) -> Expression | None:
         return None
     value = expression.value
     if expression.type is not Type.TEXT:
-        is_flag = sql_type is Type.BOOLEAN and expression.type is Type.INTEGER and value in (0, 1)
+        is_flag = sql_type is Type.BOOLEAN and expression == Constant(value, Type.INTEGER) and value in (0, 1)
         return Constant(bool(value), sql_type) if is_flag else None
     if sql_type is Type.BLOB:
         return Constant(parse_bytea(value) if value.startswith("\\x") else value.encode(), sql_type)

@@ -12,6 +12,7 @@ from argosy.sql.planner.postgres.aggregates import bind_aggregate
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import coerce_to_declared, unify
 from argosy.sql.planner.postgres.operators import comparable
+from argosy.sql.planner.postgres.ordering import in_sort_order
 from argosy.sql.planner.postgres.registry import Mode
 from argosy.sql.planner.sets import functions as set_functions
 from argosy.sql.planner.sets import records
@@ -27,6 +28,7 @@ __all__ = [
     "bind_cast",
     "coerce_to_declared",
     "comparable",
+    "in_sort_order",
     "system_scan",
     "unify",
 ]

@@ -19,6 +19,7 @@ from argosy.sql.planner.binding.coercion import strict, to_client_type, to_resul
 from argosy.sql.planner.postgres.calls import bind_overloaded, undefined_call
 from argosy.sql.planner.postgres.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.postgres.casts import resolve_unknown as typed
+from argosy.sql.planner.postgres.ordering import in_sort_order
 from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, form
 
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))
@@ -61,7 +62,15 @@ def comparable(left: Expression, right: Expression, site: Site) -> tuple[Express
 
 
 def _compare(name: str, left: Expression, right: Expression) -> Operation:
-    return Operation(name, (left, right), Type.BOOLEAN, left.nullable or right.nullable)
+    nullable = name != "distinct_from" and (left.nullable or right.nullable)
+    if name != "=" or not any(map(_is_exact_text, (left, right))):
+        left, right = in_sort_order(left), in_sort_order(right)
+    return Operation(name, (left, right), Type.BOOLEAN, nullable)
+
+
+def _is_exact_text(value: Expression) -> bool:
+    """Return whether the value is a jsonb constant without digits, which no other text can equal."""
+    return isinstance(value, Constant) and value.type is Type.JSONB and not any(map(str.isdigit, value.value or ""))
 
 
 def _widen(kind: Type, margin: timedelta, value: date) -> Any:
@@ -91,7 +100,7 @@ def _comparison(args: Arguments, site: Site) -> Expression | None:
 
 @form("distinct_from")
 def _distinct_from(args: Arguments, site: Site) -> Expression:
-    return Operation("distinct_from", comparable(args[0], args[1], site), Type.BOOLEAN, False)
+    return _compare("distinct_from", *comparable(args[0], args[1], site))
 
 
 @form("in")
@@ -170,6 +179,8 @@ def _extreme(args: Arguments, site: Site) -> Expression | None:
         return None
     values, result = unify(args, replace(site, name=site.name.upper()))
     comparable(values[0], values[0], site)
+    if result.type is Type.JSONB:
+        raise SqlError("0A000", f"{site.name} of jsonb is not supported", site.location, "use CASE")
     compute, nullable = partial(_choose, min if site.name == "least" else max), all(each.nullable for each in values)
     name = f"{site.name}_value"
     return Operation(name, values, result.type, nullable, compute, strict=False, declared=result.declared)

@@ -15,7 +15,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
     cast,
 )
-from argosy.sql.planner.binding.coercion import assignment_cast, strict
+from argosy.sql.planner.binding.coercion import assignment_cast, sort_value, strict
 from argosy.sql.planner.binding.site import postgres_rules
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope
 
@@ -87,7 +87,7 @@ class AggregateBinder:
     ) -> Field:
         """Return the field for an aggregate of `argument` with the DISTINCT and the ORDER BY of `node`."""
         if node.order_by:
-            keys = (self._row_binder.bind(each.expression) for each in node.order_by)
+            keys = (sort_value(self._row_binder.bind(each.expression), each) for each in node.order_by)
             argument = Operation("ordered", (argument, *keys), argument.type, True, with_sort_keys, strict=False)
         order = tuple((each.descending, each.nulls_first) for each in node.order_by)
         aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator)

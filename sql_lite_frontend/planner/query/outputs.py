@@ -17,7 +17,7 @@ from argosy.sql.planner.binder import (
     assignment_cast,
     replace_with_fields,
 )
-from argosy.sql.planner.binding.coercion import to_result, unknown_as_text
+from argosy.sql.planner.binding.coercion import sort_value, to_result, unknown_as_text
 from argosy.sql.planner.subquery import ClauseBinder, QueryPlan
 from argosy.sql.planner.system.nodes import ImplicitField
 
@@ -25,7 +25,12 @@ from argosy.sql.planner.system.nodes import ImplicitField
 def output_field(expression: Expression, name: str) -> Field:
     """Return a new field that holds the values of `expression`."""
     return Field(
-        name, expression.type, expression.nullable, literal=nodes.is_literal(expression), declared=expression.declared
+        name,
+        expression.type,
+        expression.nullable,
+        literal=nodes.is_literal(expression),
+        declared=expression.declared,
+        precision=getattr(expression, "precision", None),
     )
 
 
@@ -106,6 +111,7 @@ def finish_query(
 
     `order` holds the bound sort expressions, of which the first `distinct_keys` are those of DISTINCT ON.
     """
+    order = list(map(sort_value, order, query.order_by))
     positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
     extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
     unknowns = {i: each for i, each in enumerate(outputs) if each.type is Type.UNKNOWN and not isinstance(each, Field)}

@@ -15,7 +15,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope, assignment_cast, bind_call, cast, unify_types
-from argosy.sql.planner.binding.coercion import coerce_operands, unknown_as_text
+from argosy.sql.planner.binding.coercion import coerce_operands, sort_value, unknown_as_text
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
@@ -70,7 +70,7 @@ class WindowPlanner:
         self.allowed = False
         window = self._resolve(node.window)
         partition = tuple(self._input(self._bind_value(each)) for each in window.partition_by)
-        keys = [self._bind_value(each.expression) for each in window.order_by]
+        keys = [sort_value(self._bind_value(each.expression), each) for each in window.order_by]
         order = tuple(
             plan.SortKey(self._input(key), each.descending, each.nulls_first)
             for key, each in zip(keys, window.order_by, strict=True)

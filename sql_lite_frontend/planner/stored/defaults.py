@@ -8,8 +8,10 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.compiler import Rows, compile_projection
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.parser import ast
-from argosy.sql.planner.binder import Scope, cast
+from argosy.sql.parser.stored import postgres_source
+from argosy.sql.planner.binder import Binder, Scope, cast
 from argosy.sql.planner.binding.coercion import is_sqlite_time
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import coerce_to_column, column_default, enforce_not_null
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
@@ -60,11 +62,19 @@ def default_sequence(column: Column) -> str:
     return nextval_sequence(parse_stored_expression(column.default_text)) if column.default_text else ""
 
 
-def coerce_default(column: Column, value: Expression, location: int) -> Expression:
-    """Convert a default to its column's type. Unlike a value in INSERT, any default can become TEXT."""
-    if column.type is Type.TEXT and value.type not in (Type.NULL, Type.BLOB) and not is_sqlite_time(value):
+def coerce_default(column: Column, value: Expression, location: int, site: Site | None = None) -> Expression:
+    """Convert a default to its column's type. Unlike a value in INSERT, any default can become TEXT.
+
+    `site` selects PostgreSQL's rules.
+    """
+    if (
+        site is None
+        and column.type is Type.TEXT
+        and value.type not in (Type.NULL, Type.BLOB)
+        and not is_sqlite_time(value)
+    ):
         value = cast(value, Type.TEXT, location)
-    return coerce_to_column(column, value, location)
+    return coerce_to_column(column, value, location, site)
 
 
 def bind_default(column: Column, context: PlanContext) -> Expression:
@@ -72,7 +82,12 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
     text = nextval_text(column.sequence) if column.identity else column.default_text
     if not text:
         return enforce_not_null(column, column_default(column))
-    return coerce_default(column, ClauseBinder(context, Scope()).bind(parse_stored_expression(text)), -1)
+    return _bind_stored(column, text, ClauseBinder(context, Scope()).binder)
+
+
+def _bind_stored(column: Column, text: str, binder: Binder) -> Expression:
+    site = None if postgres_source(text) is None else binder.site("DEFAULT", -1)
+    return coerce_default(column, binder.bind(parse_stored_expression(text)), -1, site)
 
 
 def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
@@ -82,7 +97,7 @@ def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
     fields, steps = table_fields(table, table.name), []
     for position, column in enumerate(table.columns):
         if column.generated:
-            value = coerce_default(column, row_binder(fields).bind(parse_stored_expression(column.generated)), -1)
+            value = _bind_stored(column, column.generated, row_binder(fields))
             steps.append(compile_projection((*fields[:position], value, *fields[position + 1 :]), fields))
 
     def compute(rows: Rows) -> Rows:

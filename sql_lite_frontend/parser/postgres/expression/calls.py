@@ -164,7 +164,7 @@ def sort_keys(translator: "Translator", nodes: list[Node] | None) -> tuple[ast.O
                 raise unsupported(f"ORDER BY with USING {operator}", translator.location(fields))
             descending = operator == ">"
         nulls_first = descending if nulls == "SORTBY_NULLS_DEFAULT" else nulls == "SORTBY_NULLS_FIRST"
-        keys.append(ast.OrderByItem(translator.expression(fields["node"]), descending, nulls_first))
+        keys.append(ast.OrderByItem(translator.expression(fields["node"]), descending, nulls_first, POSTGRES))
     return tuple(keys)
 
 

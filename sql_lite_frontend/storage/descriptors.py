@@ -36,6 +36,7 @@ class Column:
     - With `autoincrement`, the sequence serves a key that follows the highest one in the table.
     - `manual_key` marks an integer primary key that is not generated when a row has none.
     - `generated` is the source text of the expression from which the column is computed, or empty.
+    - `default_source` is the text of a constant `default` in PostgreSQL's dialect, which only pg_get_expr shows.
     """
 
     name: str
@@ -55,6 +56,7 @@ class Column:
     autoincrement: bool = False
     manual_key: bool = False
     generated: str = ""
+    default_source: str = ""
 
     @property
     def has_default(self) -> bool:

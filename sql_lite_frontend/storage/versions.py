@@ -9,7 +9,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import postgres_source
 
 POSTGRES_VERSION = 2
-_TEXT_FIELDS = ("text", "default_text", "generated", "generated_text", "predicate")
+_TEXT_FIELDS = ("text", "default_text", "default_source", "generated", "generated_text", "predicate")
 
 
 def needs_postgres_version(node: Any) -> bool:

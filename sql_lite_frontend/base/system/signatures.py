@@ -46,7 +46,7 @@ pg_indexam_has_property(oid, text) bool?; row_security_active(text/oid) bool; pg
 pg_relation_size(regclass | text) int8?; pg_table_size(regclass) int8?; pg_indexes_size(regclass) int8?;
 pg_total_relation_size(regclass) int8?; pg_database_size(name/oid) int8; pg_tablespace_size(name/oid) int8;
 pg_size_pretty(int8/numeric) text; pg_size_bytes(text) int8; pg_stat_get_numscans(oid) int8?;
-pg_has_role(name/oid, text) bool; pg_has_role(name/oid, name/oid, text) bool;
+acldefault(char, oid) aclitem[]; pg_has_role(name/oid, text) bool; pg_has_role(name/oid, name/oid, text) bool;
 has_column_privilege(text/oid, text/int4, text) bool?; has_column_privilege(name/oid, text/oid, text/int4, text) bool?;
 _pg_char_max_length(oid, int4) int4?; _pg_char_octet_length(oid, int4) int4?; _pg_numeric_precision(oid, int4) int4?;
 _pg_numeric_precision_radix(oid, int4) int4?; _pg_numeric_scale(oid, int4) int4?;

@@ -13,6 +13,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import referenced_fields
 from argosy.sql.parser import ast
+from argosy.sql.parser.stored import postgres_source
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.select import plan_query
@@ -60,8 +61,10 @@ def with_default(column: Column, default: Any, text: str, state: TransactionStat
         default = parse_stored_expression(text)
     value = coerce_default(column, ClauseBinder(context, Scope()).bind(default), location)
     if not context.extra_params:
-        return replace(column, default=encode_constant(column.type, compile_scalar(value)(())), default_text="")
-    return replace(column, default=b"", default_text=text)
+        constant = encode_constant(column.type, compile_scalar(value)(()))
+        source = text if constant and postgres_source(text) else ""
+        return replace(column, default=constant, default_text="", default_source=source)
+    return replace(column, default=b"", default_text=text, default_source="")
 
 
 def with_sequence(

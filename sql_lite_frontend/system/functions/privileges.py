@@ -4,9 +4,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import TYPES_BY_OID
 from argosy.sql.base.system.backend import Role
+from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
@@ -27,6 +29,11 @@ _PRIVILEGES = {
     "tablespace": ("", "create", ""),
     **dict.fromkeys(("type", "language", "server", "foreign_data_wrapper"), ("usage", "", "")),
 }
+# For each code of `acldefault`, the letters of the privileges that everyone has, and of those that the owner has.
+_DEFAULT_ACLS = {
+    "c": ("", ""), "r": ("", "arwdDxtm"), "s": ("", "rwU"), "d": ("Tc", "CTc"), "f": ("X", "X"), "l": ("U", "U"),
+    "L": ("", "rw"), "n": ("", "UC"), "p": ("", "sA"), "t": ("", "C"), "F": ("", "U"), "S": ("", "U"), "T": ("U", "U"),
+}  # fmt: skip
 _GRANT_OPTION = " with grant option"
 
 
@@ -95,6 +102,15 @@ def _has_role(context: SystemContext, *arguments: Any) -> bool:
     return _role(context, other) is role or role.is_admin
 
 
+def _default_acl(context: SystemContext, code: str, owner_oid: int) -> Array:
+    """Return the list for which a NULL in a column such as relacl stands."""
+    if code not in _DEFAULT_ACLS:
+        raise SqlError("22023", f"unrecognized object type abbreviation: {code}")
+    owner = quote_name(context.roles[owner_oid].name) if owner_oid in context.roles else str(int(owner_oid))
+    grants = zip(("", owner), _DEFAULT_ACLS[code], strict=True)
+    return Array(f"{grantee}={letters}/{owner}" for grantee, letters in grants if letters)
+
+
 def _row_security_active(context: SystemContext, table: str | int) -> bool:
     find_relation(context, table)
     return False
@@ -103,6 +119,7 @@ def _row_security_active(context: SystemContext, table: str | int) -> bool:
 FUNCTIONS: dict[str, Callable[..., Any]] = {
     **{f"has_{kind}_privilege": partial(_has_privilege, kind) for kind in _PRIVILEGES},
     "has_column_privilege": _has_column_privilege,
+    "acldefault": _default_acl,
     "pg_has_role": _has_role,
     "row_security_active": _row_security_active,
 }

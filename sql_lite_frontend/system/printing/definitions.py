@@ -1,6 +1,7 @@
 """The definitions of defaults, constraints, indexes and views, as the pg_get_* functions return them."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from decimal import Decimal
 
 from argosy.sql.base.errors import SqlError
@@ -53,7 +54,7 @@ def used_columns(table: Relation, stored: str) -> tuple[int, ...]:
 def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) -> str:
     """Return the default of a column, or the expression that generates it."""
     column = attribute.column
-    if stored := column.generated or column.default_text:
+    if stored := column.generated or column.default_text or column.default_source:
         return print_expression(table, stored, style, attribute.type_oid).text
     if column.identity:
         return f"nextval({relation_literal(PUBLIC, column.sequence, style.qualified)})"
@@ -106,6 +107,20 @@ def _column_list(table: Relation, numbers: Iterable[int]) -> str:
 
 def _included(table: Relation, index: Index) -> str:
     return f" INCLUDE ({_column_list(table, (each + 1 for each in index.included))})" if index.included else ""
+
+
+def index_attributes(relation: Relation) -> Iterator[Attribute]:
+    """Yield the columns of an index. An expression has its type, and the name of its function if it is a call."""
+    table, index = relation.table, relation.source
+    assert table is not None, "an index must have a table"
+    for each, position in zip(relation.attributes, (*index.columns, *index.included), strict=True):
+        if position < FIRST_EXPRESSION:
+            yield each
+            continue
+        printed = print_expression(table, index.expressions[position - FIRST_EXPRESSION].text, PLAIN)
+        name = printed.text.partition("(")[0].strip('"').lower() if printed.kind == CALL else ""
+        column = replace(each.column, name=name or each.column.name)
+        yield each._replace(column=column, type_oid=printed.type_oid or each.type_oid)
 
 
 def index_keys(relation: Relation, style: Style = PLAIN) -> list[str]:

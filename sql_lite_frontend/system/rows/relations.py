@@ -11,7 +11,7 @@ from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 from argosy.sql.system.builtins import BTREE_OID, HEAP_OID, operator_class
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID, CatalogObjects, Constraint, Relation, identity_code
-from argosy.sql.system.printing.definitions import used_columns
+from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows.registry import Row, rows_of
 from argosy.sql.system.types import OIDS
 
@@ -63,7 +63,9 @@ def _attributes(context: SystemContext) -> Iterator[Row]:
     with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
     for relation in context.objects.relations.values():
         is_table = relation.kind == "r"
-        for number, column, type_oid, modifier in relation.attributes:
+        for number, column, type_oid, modifier in (
+            index_attributes(relation) if relation.kind == "i" else relation.attributes
+        ):
             kind = TYPES_BY_OID[type_oid]
             yield dict(
                 attrelid=relation.oid, attname=column.name, atttypid=type_oid, attlen=kind.length, attnum=number,

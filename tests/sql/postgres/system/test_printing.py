@@ -35,6 +35,9 @@ DEFAULTS = [
     ("bigint DEFAULT 7", "7"),
     ("bigint DEFAULT 5000000000", "'5000000000'::bigint"),
     ("numeric DEFAULT 1.50", "1.50"),
+    ("numeric(8, 2) DEFAULT 0", "0"),
+    ("text[] DEFAULT ARRAY['a']", "ARRAY['a'::text]"),
+    ("int DEFAULT 1 + 1", "(1 + 1)"),
     ("float8 DEFAULT 100", "100"),
     ("real DEFAULT 0.1", "0.1"),
     ("varchar(5) DEFAULT 'x'", "'x'::character varying"),
@@ -67,6 +70,18 @@ def test_checks_in_each_form_print_alike(pg):
 def test_defaults(pg):
     pg(f"CREATE TABLE t ({', '.join(f'c{number} {each}' for number, (each, _) in enumerate(DEFAULTS))})")
     assert pg("SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef ORDER BY adnum") == [(each,) for _, each in DEFAULTS]
+
+
+def test_a_default_follows_changes_of_its_column(pg, run):
+    query = "SELECT column_default FROM information_schema.columns WHERE table_name = 't'"
+    pg("CREATE TABLE t (n int DEFAULT 1 + 1); ALTER TABLE t ALTER n TYPE numeric(5, 1)")
+    assert pg.value(query) == "2.0"
+    pg("ALTER TABLE t ALTER n SET DEFAULT 3")
+    assert pg.value(query) == "3"
+    run("ALTER TABLE t ALTER n SET DEFAULT 4")
+    assert pg.value(query) == "4.0"
+    pg("ALTER TABLE t ALTER n SET DEFAULT 3; ALTER TABLE t ALTER n SET DEFAULT NULL")
+    assert pg.value(query) is None
 
 
 def test_constraints_and_indexes(pg):

@@ -5,6 +5,7 @@ from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.postgres.types import OID_TYPES, named_type, pg_type_of
 from argosy.sql.base.system.signatures import REG_TYPES, system_signatures
 from argosy.sql.base.types import Type, TypeInfo
@@ -56,6 +57,19 @@ def _sequence_function(args: Arguments, site: Site) -> Expression | None:
     return bind_session_function(
         site.name, (*values, *args[len(values) :]), site.environment(session=True), site.location
     )
+
+
+@form("subscript")
+def _name_character(args: Arguments, site: Site) -> Expression | None:
+    """Bind a subscript of a `name`, which PostgreSQL treats as an array of "char" that starts at 0."""
+    if len(args) != 2 or args[0].type is not Type.TEXT or args[0].declared != "NAME":
+        return None
+    position = coerce(args[1], named_type("int4").info, Mode.ASSIGNMENT, site)
+    return Operation("name_character", (args[0], position), Type.TEXT, True, _character_at, declared='"char"')
+
+
+def _character_at(name: str, position: int) -> str | None:
+    return name[position : position + 1] if 0 <= position <= NAME_BYTES_MAX else None
 
 
 def _cast_elements(name: str, environment: Environment, values: Array) -> Array:

@@ -122,7 +122,7 @@ def set_default(context: SchemaContext, table: Table, action: changes.SetDefault
     if column.identity or column.generated or column.autoincrement:
         message = f"column {column.name} is generated, so it cannot have a DEFAULT"
         raise SqlError("42601", message, action.column.location, "use DROP IDENTITY first" * bool(column.identity))
-    changed = replace(column, default=b"", default_text="")
+    changed = replace(column, default=b"", default_text="", default_source="")
     if default is not None:
         nullable = replace(column, not_null=False)
         changed = yield from with_default(nullable, default.node, default.text, context.state, default.location)

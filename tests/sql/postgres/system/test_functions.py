@@ -24,6 +24,7 @@ VALUES = [
     ("current_schema, current_schemas(true), current_user, pg_backend_pid()", "public|{pg_catalog,public}|argosy|1"),
     ("pg_table_is_visible('information_schema.tables'::regclass), pg_table_is_visible(1)", "f|None"),
     ("has_schema_privilege('public', 'create'), has_table_privilege(1, 'select')", "t|None"),
+    ("('_a'::name)[0], acldefault('n', 10)", "_|{argosy=UC/argosy}"),
     ("version() ~ '^PostgreSQL 17[.]', pg_get_viewdef(1), pg_get_indexdef(1)", "t|None|None"),
 ]
 ERRORS = [

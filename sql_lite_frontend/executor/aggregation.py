@@ -5,6 +5,7 @@ partition. Further values of DISTINCT aggregates are set aside too, and are dedu
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -68,29 +69,33 @@ class HashAggregate:
         return rows
 
     def _aggregate(self) -> Coro[Groups]:
-        groups, memory, factories = Groups(), self._memory, self._aggregation.factories
+        groups, factories = Groups(), self._aggregation.factories
         if self._aggregation.keys is None:
             groups[()] = [make() for make in factories]
         while (rows := (yield from self._source.next())) is not None:
-            was_full, new_keys, diverted_keys, diverted = memory.is_full, Rows(), Rows(), Rows()
-            for key, batch in self._partition(rows).items():
-                states = groups.get(key)
-                if states is None and was_full:
-                    diverted_keys += [key] * len(batch)
-                    diverted += batch
-                    continue
-                if states is None:
-                    states = groups[key] = [make() for make in factories]
-                    new_keys.append(key)
-                self._accumulate(states, batch)
-            if new_keys:
-                memory.add([new_keys[0] + (None,) * (8 * len(factories))] * len(new_keys))
-            if diverted:
-                self._overflow = self._overflow or self._execution.partitions(self._level)
-                self._overflow.add(diverted_keys, diverted)
+            yield from self._execution.workspace.in_slices(partial(self._add_rows, groups), rows)
         if self._postponed is not None:
             yield from self._add_postponed(self._postponed)
         return groups
+
+    def _add_rows(self, groups: Groups, rows: Rows) -> None:
+        memory, factories = self._memory, self._aggregation.factories
+        was_full, new_keys, diverted_keys, diverted = memory.is_full, Rows(), Rows(), Rows()
+        for key, batch in self._partition(rows).items():
+            states = groups.get(key)
+            if states is None and was_full:
+                diverted_keys += [key] * len(batch)
+                diverted += batch
+                continue
+            if states is None:
+                states = groups[key] = [make() for make in factories]
+                new_keys.append(key)
+            self._accumulate(states, batch)
+        if new_keys:
+            memory.add([new_keys[0] + (None,) * (8 * len(factories))] * len(new_keys))
+        if diverted:
+            self._overflow = self._overflow or self._execution.partitions(self._level)
+            self._overflow.add(diverted_keys, diverted)
 
     def _partition(self, rows: Rows) -> dict[tuple[Any, ...], Rows]:
         if self._aggregation.keys is None:

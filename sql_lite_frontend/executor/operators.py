@@ -105,7 +105,7 @@ class MapOperator:
     """An operator that applies a filter or a projection to each batch."""
 
     def __init__(self, execution: ExecutionContext, source: Operator, function: BatchFunction) -> None:
-        self._params = execution.params
+        self._params, self._workspace = execution.params, execution.workspace
         self._source = source
         self._function = function
         self.exhausted = False
@@ -114,7 +114,11 @@ class MapOperator:
         """Return the next transformed batch."""
         rows = yield from self._source.next()
         self.exhausted = self._source.exhausted
-        return None if rows is None else self._function(rows, self._params)
+        if rows is None or self._workspace.clock is None:
+            return None if rows is None else self._function(rows, self._params)
+        output = Rows()
+        yield from self._workspace.in_slices(lambda part: output.extend(self._function(part, self._params)), rows)
+        return output
 
 
 class PacedScan:

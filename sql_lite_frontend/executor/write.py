@@ -95,6 +95,8 @@ class WriteExecutor:
             else:
                 rows = self._write_joined(buffer, rows, seen_keys) if self._joined else self._write_rows(buffer, rows)
             count += len(rows)
+            if execution.workspace.clock is not None:
+                yield from execution.workspace.pace(len(rows))
             if self._returning is not None:
                 output: Rows = self._returning(rows, execution.params)
                 memory.add(output)

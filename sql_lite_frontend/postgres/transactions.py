@@ -157,6 +157,7 @@ class Transactions(Session):
 
     def start_statement(self) -> None:
         """Forget the previous statement's commit, and any cancellation that came too late for it."""
+        self.engine.workspace.start_turn()
         if self.committing:
             self.committing, self.interruption = False, None
 

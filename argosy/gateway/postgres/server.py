@@ -15,6 +15,7 @@ from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.connection import Connection, Shared
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
+from argosy.node.base.clock import Clock
 from argosy.node.transport.address import is_loopback
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.runtime.sql_workspace import system_workspace
@@ -64,6 +65,7 @@ class _Server:
         self._shared, self._is_public = Shared(gateway, Logins(gateway)), is_public
         self._certificate = None if tls_dir is None else ServerCertificate(tls_dir, [ALPN_PROTOCOL])
         self._workspace = system_workspace()
+        self._workspace.clock = Clock().now
         self._engines: dict[int | None, PostgresEngine] = {}  # by user number, the most recently used last
         self._starting: dict[trio.CancelScope, None] = {}  # oldest first
         self._connections: dict[bytes, Connection] = {}  # by process id

@@ -104,6 +104,7 @@ class SortOperator:
             if len(top) > count + BATCH_ROWS:
                 self._order.sort(top)
                 del top[count:]
+                yield from self._execution.workspace.pace(0)
         return in_batches(self._finish_run(top))
 
     def _finish_run(self, rows: Rows) -> Rows:

@@ -10,6 +10,10 @@ from argosy.sql.base.limits import BATCH_WORK, ROW_OVERHEAD_BYTES, SPILL_BYTES_M
 
 POINTER_BYTES = 8
 
+TURN_SECONDS = 0.004
+FIRST_SLICE_ROWS = 16
+SLICE_GROWTH_MAX = 32
+
 
 def estimate_row_bytes(row: tuple[Any, ...]) -> int:
     """Estimate the memory that a row takes, in bytes."""
@@ -29,6 +33,9 @@ class Workspace:
     The engine performs no I/O, so its host supplies `open_file`, which returns an empty temporary file. The default
     keeps the bytes in memory. `memory_limit` applies to each operator, and None means `OPERATOR_MEMORY_MAX`.
     `disk_limit` applies to all open files together, whose size is `disk_used`.
+
+    A host whose event loop serves other clients sets `clock`. Statements then pause after a length of time, however
+    expensive their rows are, and otherwise after a number of rows.
     """
 
     slice_rows: int | None = None  # Tests set it to make the slices of a pushed-down scan smaller.
@@ -43,7 +50,14 @@ class Workspace:
         self.memory_limit = memory_limit
         self.disk_limit = disk_limit
         self.disk_used = 0
+        self.clock: Callable[[], float] | None = None
         self._work = 0
+        self._pause_at = 0.0
+
+    def start_turn(self) -> None:
+        """Note that a statement has just got the CPU, so that a short one never pauses."""
+        if self.clock is not None:
+            self._pause_at = self.clock() + TURN_SECONDS
 
     def pace(self, rows: int) -> Coro[None]:
         """Account for a batch that needed no I/O, and return to the event loop once enough work has accumulated.
@@ -51,6 +65,20 @@ class Workspace:
         Other coroutines run during that pause, and the statement can be cancelled there.
         """
         self._work += rows + BATCH_WORK
-        if self._work >= WORK_PER_STEP:
+        if self._work >= WORK_PER_STEP if self.clock is None else self.clock() >= self._pause_at:
             self._work = 0
             yield Sleep(0.0)
+            self.start_turn()
+
+    def in_slices(self, process: Callable[[list[Any]], object], rows: list[Any]) -> Coro[None]:
+        """Pass all rows to `process`. With a `clock`, it gets them in slices of about one turn, with pauses between."""
+        clock, start, size = self.clock, 0, FIRST_SLICE_ROWS
+        if clock is None or len(rows) <= size:
+            process(rows)
+            return
+        while start < len(rows):
+            began = clock()
+            process(rows[start : start + size])
+            start += size
+            size = max(1, int(size * TURN_SECONDS / max(clock() - began, TURN_SECONDS / SLICE_GROWTH_MAX)))
+            yield from self.pace(0)

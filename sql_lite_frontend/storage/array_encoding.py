@@ -49,7 +49,9 @@ def array_decoder(code: str | None, decode: Converter | None) -> Callable[[bytes
             (size,) = _SIZE.unpack_from(stored, offset)
             start = offset + _SIZE.size
             offset = start + max(size, 0)
-            value = None if size < 0 else stored[start:offset] if unpack is None else unpack(stored[start:offset])[0]
+            value: Any = (
+                None if size < 0 else stored[start:offset] if unpack is None else unpack(stored[start:offset])[0]
+            )
             items.append(value if value is None or decode is None else decode(value))
         return Array(items, shape)
 

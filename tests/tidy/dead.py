@@ -9,11 +9,13 @@ from tests.tidy.sources import modules
 CONFIDENCE = 60  # percent
 # click, prompt_toolkit and pytest call functions with these decorators.
 DECORATORS = ["@click.*", "@*.command", "@keys.*", "@pytest.fixture"]
+DECORATORS += ["@form", "@cast_rule", "@set_function"]  # The binder finds such functions in its registries.
 
 # Names that are used only from outside the project, with the reason.
 OUTSIDE = {
     "__getattr__": "Python calls it for the lazily imported names of a module",
     "__dir__": "Python calls it for `dir(argosy)`",
+    "[A-Z]*_ARRAY": "`Type.array` finds these members by their values",
     "pytest_*": "pytest calls its hooks by their names",
     "list_commands": "click calls it",
     "format_commands": "click calls it",

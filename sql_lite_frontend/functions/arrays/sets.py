@@ -116,6 +116,6 @@ def json_records(name: str, columns: Mapping[str, Any], text: str | None, zone: 
     readers = {key: text_decoder(each, zone) for key, each in columns.items()}
     is_set = name.endswith("set")
     for (each,) in json_elements(name, False, text or "[]") if is_set else [(text or "{}",)]:
-        members = dict(json_members(name, False, each))
+        members: dict[str, str] = dict(json_members(name, False, each))
         texts = {key: _column_text(members.get(key, json_text.NULL), column.type) for key, column in columns.items()}
         yield tuple(None if part is None else readers[key](part) for key, part in texts.items())

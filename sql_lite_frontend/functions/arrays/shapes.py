@@ -63,7 +63,8 @@ def take_slice(array: Array, *limits: int) -> Array:
     if len(limits) > 2 * len(array.shape):
         return EMPTY
     offsets, stride = [], len(array.items)
-    for (first, count), low, high in zip_longest(array.shape, limits[::2], limits[1::2], fillvalue=True):
+    limits += (True,) * (2 * len(array.shape) - len(limits))
+    for (first, count), low, high in zip(array.shape, limits[::2], limits[1::2], strict=True):
         start = 0 if low is True else max(0, low - first)
         stop = count if high is True else min(count, high - first + 1)
         stride //= count

@@ -36,7 +36,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import row_layout
-from tests.fuzz import etcd_targets, lmdb_files
+from tests.fuzz import etcd_targets, lmdb_files, postgres_wire
 from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
 from tests.fuzz.postgres_sql import postgres_sql
 
@@ -373,6 +373,8 @@ TARGETS: dict[str, Target] = {
         sql_keys,
         sql_rows,
         postgres_sql,
+        postgres_wire.postgres_messages,
+        postgres_wire.postgres_values,
         lmdb_histories,
         lmdb_bit_flips,
         lmdb_garbage,

@@ -9,6 +9,7 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 
+import psycopg
 import pytest
 
 import argosy
@@ -117,6 +118,8 @@ def test_command_fails_when_its_last_node_dies(start):
     with closing(connection):
         connection.request("GET", "/")
         assert b"<title>Argosy</title>" in connection.getresponse().read()
+    with psycopg.connect(dev.expect(r"psql (postgresql://\S+)")[1]) as postgres:
+        assert postgres.execute("SELECT 1").fetchone() == (1,)
     os.kill(pid, signal.SIGKILL)
     assert dev.process.wait(SECONDS) == 1
     dev.expect("no node is left")

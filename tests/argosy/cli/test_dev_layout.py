@@ -12,7 +12,7 @@ from argosy.cli.support.options import DEFAULT_ADDRESS
 
 
 def test_nodes_get_consecutive_ports_from_the_default_address(tmp_path, monkeypatch):
-    monkeypatch.setattr(layout, "_require_free", lambda port: None)
+    monkeypatch.setattr(layout, "_require_free", lambda port, option: None)
     port = main.commands["dev"].make_context("dev", []).params["port"]
     addresses = [each.listen for each in layout.plan_nodes(tmp_path, None, port)]
     assert addresses == [DEFAULT_ADDRESS, "127.0.0.1:4481", "127.0.0.1:4482"]
@@ -43,3 +43,11 @@ def test_taken_port_is_one_line_and_creates_nothing(tmp_path):
     assert result.exit_code == 1
     assert line.startswith(f"Error: port {port} is in use")
     assert not (tmp_path / "data").exists()
+
+
+def test_taken_default_port_of_a_gateway_is_replaced(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        listen = f"127.0.0.1:{taken.getsockname()[1] - layout.DEFAULT_PORT_OFFSETS['pg']}"
+        assert "--pg-listen=127.0.0.1:0" in layout.gateway_options(layout.NodePlan(1, tmp_path, listen, {}))
+        asked = layout.gateway_options(layout.NodePlan(1, tmp_path, listen, {"pg": "127.0.0.1:5432"}))
+        assert [each for each in asked if each.startswith("--pg")] == ["--pg-listen=127.0.0.1:5432"]

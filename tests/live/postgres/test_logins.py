@@ -1,0 +1,199 @@
+"""The startup of connections: TLS, passwords, roles and limits. The gateway runs in a thread, to allow patches."""
+
+import socket
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+from types import SimpleNamespace
+
+import psycopg
+import pytest
+import trio
+from click.testing import CliRunner
+
+import argosy
+from argosy.bench.harness.cluster import wait_for
+from argosy.cli import main
+from argosy.gateway.access.logins import FREE_FAILURES_PER_NAME
+from argosy.gateway.base.context import open_gateway
+from argosy.gateway.postgres import server as server_module
+from argosy.node.transport.certificates import create_ca, create_certificate
+from argosy.ranges.placement.protocol.access import Grant
+from argosy.txn.access import editing
+from argosy.txn.access.passwords import derive_verifier
+from tests.argosy.gateway.postgres import wire
+from tests.argosy.runtime.test_remote import address_of
+
+PASSWORD = "sécret pass"
+VERIFIER = derive_verifier(PASSWORD.encode(), b"0123456789abcdef").to_text()
+SSL_REQUEST, GSSENC_REQUEST = wire.packet(80877103), wire.packet(80877104)
+
+
+class Node:
+    """An embedded node with TLS, whose gateways log into `lines`."""
+
+    def __init__(self, db, directory):
+        self.db, self.tls_dir, self.lines, self.port = db, directory, [], 0
+
+    def change(self, edit, *arguments):
+        self.db.runner.run(editing.change_rules(self.db.router, partial(edit, *arguments), 30.0))
+
+    def connect(self, user="root", password=PASSWORD, **options):
+        options = {"sslmode": "verify-full", "sslrootcert": str(self.tls_dir / "ca.crt"), **options}
+        return psycopg.connect(
+            host="127.0.0.1", port=self.port, user=user, password=password, autocommit=True, **options
+        )
+
+    def refusal(self, *arguments, **options):
+        with pytest.raises(psycopg.OperationalError) as caught:
+            self.connect(*arguments, **options).close()
+        return str(caught.value)
+
+    @contextmanager
+    def gateway(self):
+        config = SimpleNamespace(node=1, node_address=address_of(self.db), tls_dir=str(self.tls_dir))
+        write, tokens, scope = lambda *words, **facts: self.lines.append(f"{words} {facts}"), [], trio.CancelScope()
+
+        async def serve():
+            tokens.append(trio.lowlevel.current_trio_token())
+            with open_gateway(config, SimpleNamespace(info=write, warning=write, error=write)) as gateway, scope:
+                await server_module.serve(gateway, listener)
+
+        with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as pool:
+            self.port, done = listener.getsockname()[1], pool.submit(trio.run, serve)
+            token = wait_for("the gateway", lambda: tokens)[0]
+            try:
+                yield
+            finally:
+                token.run_sync_soon(scope.cancel)
+                done.result()
+        assert not [each for each in self.lines if "internal error" in each or "pass'" in each or PASSWORD in each]
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    root = tmp_path_factory.mktemp("logins")
+    create_ca(root / "ca")
+    create_certificate(root / "ca", root / "tls", hosts=["127.0.0.1"])
+    with argosy.open(root / "data", listen="127.0.0.1:0", tls_dir=root / "tls") as db:
+        opened = Node(db, root / "tls")
+        opened.change(editing.add_user, "root", (Grant("admin"),), VERIFIER)
+        yield opened
+
+
+@contextmanager
+def access_control(node):
+    node.change(editing.set_enabled, True)
+    try:
+        yield
+    finally:
+        node.change(editing.set_enabled, False)
+
+
+def fails(connection, statement):
+    try:
+        connection.execute(statement)
+    except psycopg.Error as error:
+        return error.sqlstate or "closed"
+    return None
+
+
+def test_public_address_needs_tls_even_with_insecure(tmp_path):
+    arguments = ["start", f"--data={tmp_path}/data", "--listen=127.0.0.1:0", "--pg-listen=0.0.0.0:0", "--insecure"]
+    result = CliRunner().invoke(main, arguments)
+    assert result.exit_code and "--pg-listen: other machines can reach 0.0.0.0:0; pass --tls-dir" in result.stderr
+    assert not list(tmp_path.iterdir())
+
+
+def test_public_listener_needs_tls_and_a_password_without_access_control(node, monkeypatch):
+    monkeypatch.setattr(server_module, "is_loopback", lambda host: False)
+    with node.gateway():
+        assert "requires TLS" in node.refusal(sslmode="disable")
+        assert "no password supplied" in node.refusal(password="")
+        for binding in ("require", "disable"):
+            with node.connect(channel_binding=binding) as connection:
+                assert connection.execute("SELECT current_user").fetchone() == ("root",)
+        wrong, unknown = node.refusal("root", "wrong"), node.refusal("toor")
+        assert "password authentication failed" in wrong and wrong.replace('"root"', '"toor"') == unknown
+        for _ in range(FREE_FAILURES_PER_NAME):
+            node.refusal("root", "wrong")
+        wait_for("the throttle", lambda: "too many failed logins" in node.refusal("root", "wrong"))
+
+
+def test_roles_apply_to_open_connections(node):
+    reading, writing = (Grant("read", "sql"),), (Grant("write", "sql"),)
+    node.change(editing.add_user, "clerk", reading, VERIFIER)
+    node.change(editing.add_user, "keys", (Grant("write", "prefix", b""),), VERIFIER)
+    with node.gateway(), node.connect("anyone", "") as anonymous:
+        anonymous.execute("CREATE TABLE notes (id serial PRIMARY KEY); INSERT INTO notes DEFAULT VALUES")
+        with access_control(node):
+            wait_for("the end of the anonymous connection", lambda: fails(anonymous, "SELECT 1"))
+            assert anonymous.closed and "no password supplied" in node.refusal(password="", sslmode="disable")
+            with node.connect("keys") as keys, node.connect("clerk") as clerk:
+                wait_for("the node to enforce roles", lambda: fails(keys, "SELECT * FROM notes") == "42501")
+                assert clerk.execute("SELECT * FROM notes").fetchall() == [(1,)]
+                assert fails(clerk, "DELETE FROM notes") == fails(clerk, "DROP TABLE notes") == "42501"
+                assert fails(keys, "SELECT relname FROM pg_class") == "42501"
+                node.change(editing.grant_roles, "clerk", writing)
+                wait_for("the new role", lambda: not fails(clerk, "INSERT INTO notes DEFAULT VALUES"))
+                node.change(editing.remove_user, "clerk")
+                wait_for("the end of the connection", lambda: fails(clerk, "SELECT 1") and clerk.closed)
+
+
+@pytest.mark.parametrize(
+    ("sent", "answer"),
+    [
+        (wire.startup(2 << 16, user="a"), "E(0A000)"),
+        (wire.startup(database="a"), "E(28000)"),
+        (wire.startup(user="a", replication="database"), "E(0A000)"),
+        (wire.startup(user="a", options="-c no_such_setting=1"), "E(42704)"),
+        (wire.packet(3 << 16, b"user\0a"), "E(08P01)"),
+        (b"GET / HTTP/1.1\r\n\r\n", "E(08P01)"),
+        (SSL_REQUEST + wire.startup(user="a"), "E(08P01)"),
+    ],
+)
+def test_bad_startup_is_refused(server, sent, answer):
+    with wire.Client(server.port, log_in=False) as client:
+        client.send(sent)
+        assert client.read_until() == answer
+
+
+def test_unavailable_features_are_negotiated_away(server):
+    with wire.Client(server.port, log_in=False) as client:
+        for request in (GSSENC_REQUEST, SSL_REQUEST):
+            client.send(request)
+            assert client.input.read(1) == b"N"
+        client.send(wire.startup((3 << 16) + 2, user="a", options="-c application_name=x", **{"_pq_.new": "1"}))
+        assert client.read_until("Z").startswith("vR")
+        assert client.messages[0][1] == b"\0\3\0\0\0\0\0\1_pq_.new\0"
+        assert ("S", b"application_name\0x\0") in client.messages
+
+
+@pytest.mark.parametrize(("protocols", "answer"), [(["postgresql"], b"R"), (["h2"], b"E")])
+def test_direct_tls_needs_alpn(node, protocols, answer):
+    context = ssl.create_default_context(cafile=node.tls_dir / "ca.crt")
+    context.set_alpn_protocols(protocols)
+    with (
+        node.gateway(),
+        context.wrap_socket(socket.create_connection(("127.0.0.1", node.port)), server_hostname="127.0.0.1") as secure,
+    ):
+        secure.sendall(wire.startup(user="a"))
+        assert secure.recv(1) == answer
+
+
+def test_connections_are_bounded_and_told_of_a_shutdown(node, monkeypatch):
+    monkeypatch.setattr(server_module, "CONNECTIONS_MAX", 1)
+    monkeypatch.setattr(server_module, "STARTING_MAX", 1)
+    with node.gateway():
+        admitted = wire.Client(node.port)
+        with wire.Client(node.port, log_in=False) as silent:
+            silent.send(GSSENC_REQUEST)
+            assert silent.input.read(1) == b"N"
+            assert "too many clients" in node.refusal()
+            assert silent.read_until() == ""
+        monkeypatch.setattr(server_module, "STARTUP_SECONDS", 0.01)
+        with wire.Client(node.port, log_in=False) as silent:
+            assert silent.read_until() == ""
+    with admitted:
+        assert admitted.read_until() == "E(57P01)"

@@ -39,10 +39,11 @@ INSERT_ROWS, INSERT_BYTES = 1_000, 4 << 20  # Decoded rows are inserted once the
 RECEIVED_BYTES = 1 << 20  # The data for a retry is kept in memory up to this size, and then in a temporary file.
 
 
-def _options(statement: Copy) -> CopyOptions | None:
+def _options(statement: Copy, style: TextStyle) -> CopyOptions | None:
     """Return the options of the text and CSV formats, or None for the binary format. Raises SqlError."""
     if statement.options.get("format", "").lower() != "binary":
-        return build_options(statement.options, statement.is_from)
+        given = {"encoding": find_encoding(style.client_encoding).codec, **statement.options}
+        return build_options(given, statement.is_from)
     for name in statement.options.keys() - {"format", "encoding"}:
         raise SqlError("42601", f"cannot specify {name.upper()} in BINARY mode")
     return None
@@ -67,7 +68,7 @@ def _copied_columns(statement: Copy, table: Table) -> list[Column]:
 
 
 class CopyOut:
-    """The encoder for the rows of a COPY TO. Text is in UTF-8, unless the statement names an encoding."""
+    """The encoder for the rows of a COPY TO. Text is in the client's encoding, unless the statement names another."""
 
     def __init__(self, result: Result, options: CopyOptions | None, style: TextStyle) -> None:
         self.binary, self.column_count = options is None, len(result.columns)
@@ -109,7 +110,7 @@ def start_copy_out(
     statement: Copy, text: str, style: TextStyle, transactions: Transactions
 ) -> Coro[tuple[CopyOut, Result]]:
     """Run the query of a COPY TO in the open transaction, and return its encoder and its result."""
-    options, query = _options(statement), statement.query
+    options, query = _options(statement, style), statement.query
     if statement.table is not None:
         table = yield from transactions.within(partial(_find_table, statement.table, transactions.engine))
         if table is None:
@@ -182,7 +183,7 @@ class CopyIn:
 
     def __init__(self, statement: Copy, text: str, style: TextStyle, transactions: Transactions, alone: bool) -> None:
         self._statement, self._text, self._style, self._transactions = statement, text, style, transactions
-        self._engine, self._options = transactions.engine, _options(statement)
+        self._engine, self._options = transactions.engine, _options(statement, style)
         self._received = Spool(SpillFile(self._engine.workspace), RECEIVED_BYTES, SLICE_BYTES) if alone else None
         self._commits = alone
         self.binary = self._options is None

@@ -12,12 +12,12 @@ from typing import Any, Final, Protocol
 from argosy.gateway.postgres import backend_messages as out
 from argosy.gateway.postgres import framing
 from argosy.gateway.postgres import frontend_messages as frontend
-from argosy.gateway.postgres.formats import Formats, RowFormat, expand_codes
+from argosy.gateway.postgres.formats import CopyOutput, Formats, RowFormat, expand_codes
 from argosy.gateway.postgres.framing import Message, MessageQueue
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.encodings import decode_text, find_encoding
-from argosy.sql.postgres.copying import CopyIn, CopyOut
+from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.session import Portal, PostgresSession
 
 OUTPUT_BYTES: Final = 64 << 10  # More answers than this are sent, after which a conflict is reported.
@@ -30,7 +30,7 @@ _END_OF_QUERY: Final = -2
 _READY: Final = -3  # It cleans up after an error that has nothing left to skip.
 _ENDINGS: Final = (framing.SYNC, _END_OF_QUERY)
 _COPY_MESSAGES: Final = (framing.COPY_DATA, framing.COPY_DONE, framing.COPY_FAIL)
-_TIMED: Final = (framing.PARSE, framing.EXECUTE, _STATEMENT)
+_WORKING: Final = (framing.EXECUTE, _STATEMENT, framing.PARSE)  # Only these begin transactions or can take long.
 
 
 class Link(Protocol):
@@ -104,7 +104,10 @@ class Backend:
 
     def interrupt(self, error: SqlError) -> bool:
         """Let the running statement fail. Returns False if there is none, or if it is too late for that."""
-        if (self._running is None and self._copy is None) or not self._session.interrupt(error):
+        is_between_statements = bool(self._steps) and self._steps[0][0] == _STATEMENT
+        if self._running is None and self._copy is None and not is_between_statements:
+            return False
+        if not self._session.interrupt(error):
             return False
         self._interruption = error
         return True
@@ -163,14 +166,14 @@ class Backend:
         self._running, self.is_ready = kind, False
         if isinstance(body, SqlError):
             raise body
-        if session.mark():
+        if kind in _WORKING and session.mark():
             self._replay, self._replay_position, self._replay_bytes = [], len(self._output), 0
         if self._replay is not None and kind != framing.QUERY:
             self._replay.append(step)
             self._replay_bytes += len(body[0].text if kind == _STATEMENT else body)
             if self._replay_bytes > REPLAY_BYTES_MAX:
                 self._replay = None
-        if kind in _TIMED and session.statement_timeout:
+        if kind in _WORKING and session.statement_timeout:
             self._set_timer(session.statement_timeout)
         return self._handlers[kind](body)
 
@@ -332,7 +335,7 @@ class Backend:
         if portal.is_empty:
             self._output += out.EMPTY_QUERY
             return
-        session, count = self._session, 0
+        session, count, copy_output = self._session, 0, None
         rows = yield from session.execute(portal, limit, is_last)
         if (copy := portal.copy) is None:
             row_format = self._row_format(portal)
@@ -343,10 +346,9 @@ class Backend:
             self._copy, self._must_flush = portal, True
             return
         else:
-            self._output += out.copy_response(b"H", copy.binary, copy.column_count) + self._copy_message(
-                copy, copy.header()
-            )
-            encode, limit = lambda row: self._copy_message(copy, *copy.encode([row])), 0
+            copy_output = CopyOutput(copy)
+            encode, limit = copy_output.encode, 0
+            self._output += copy_output.start()
         while True:
             for row in rows:
                 self._output += encode(row)
@@ -357,8 +359,8 @@ class Backend:
             if portal.done or (limit and count >= limit):
                 break
             rows = yield from session.execute(portal, limit and limit - count, is_last)
-        if isinstance(copy, CopyOut):
-            self._output += self._copy_message(copy, copy.trailer()) + out.COPY_DONE
+        if copy_output is not None:
+            self._output += copy_output.end()
         if not portal.done:
             self._output += out.PORTAL_SUSPENDED
             return
@@ -373,13 +375,10 @@ class Backend:
 
     # -- COPY --------------------------------------------------------------------------------------------------------
 
-    def _copy_message(self, copy: CopyOut, data: bytes) -> bytes:
-        return data and out.message(b"d", data if copy.binary else self._formats.copy_output(data))
-
     def _copy_data(self, data: bytes) -> Coro[None]:
         portal, self._replay = self._copy, None
-        assert portal is not None and portal.copy is not None, "CopyData is accepted only during a COPY"
-        return self._session.copy_data(portal, data if portal.copy.binary else self._formats.copy_input(data))
+        assert portal is not None, "CopyData is accepted only during a COPY"
+        return self._session.copy_data(portal, data)
 
     def _copy_done(self, _: bytes) -> Coro[None]:
         portal, session, self._replay = self._copy, self._session, None

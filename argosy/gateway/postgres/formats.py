@@ -4,11 +4,12 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 
-from argosy.gateway.postgres.backend_messages import row_description
+from argosy.gateway.postgres.backend_messages import COPY_DONE, copy_response, message, row_description
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.binary import NULL_FIELD, Decoder, Encoder, binary_decoder, binary_encoder
 from argosy.sql.base.postgres.encodings import UTF8, decode_text, encode_text
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.postgres.copying import CopyOut
 from argosy.sql.postgres.session import PostgresSession
 
 CACHED_COLUMNS_MAX: Final = 4_096  # the parameters and columns of all statements in one connection's cache
@@ -70,8 +71,8 @@ class Formats:
     def parameters(self, types: Types, codes: Codes, values: list[bytes | None]) -> tuple[Any, ...]:
         """Decode the values of a Bind. Raises SqlError."""
         if len(values) != len(types):
-            message = f"bind message supplies {len(values)} parameters, but prepared statement requires {len(types)}"
-            raise SqlError("08P01", message)
+            problem = f"bind message supplies {len(values)} parameters, but prepared statement requires {len(types)}"
+            raise SqlError("08P01", problem)
         if not values:
             return ()
         self._drop_stale()
@@ -111,10 +112,28 @@ class Formats:
             return lambda value: write(value).encode()
         return lambda value: encode_text(write(value), encoding)
 
-    def copy_input(self, data: bytes) -> bytes:
-        """Convert a piece of a text COPY to UTF-8. All other encodings have one byte for each character."""
-        return data if self.encoding.codec == UTF8.codec else decode_text(data, self.encoding).encode()
 
-    def copy_output(self, line: bytes) -> bytes:
-        """Convert a line of a text COPY from UTF-8."""
-        return line if self.encoding.codec == UTF8.codec else encode_text(line.decode(), self.encoding)
+class CopyOutput:
+    """The messages of a COPY TO. Clients expect the header of the binary format in one message with the first row."""
+
+    def __init__(self, copy: CopyOut) -> None:
+        self._copy = copy
+        self._prefix = copy.header() if copy.binary else b""
+
+    def start(self) -> bytes:
+        """Return the messages before the rows."""
+        copy = self._copy
+        response = copy_response(b"H", copy.binary, copy.column_count)
+        return response if copy.binary else response + self._data(copy.header())
+
+    def encode(self, row: Any) -> bytes:
+        """Return the message of a row."""
+        return self._data(*self._copy.encode([row]))
+
+    def end(self) -> bytes:
+        """Return the messages after the rows."""
+        return self._data(self._copy.trailer()) + COPY_DONE
+
+    def _data(self, data: bytes) -> bytes:
+        data, self._prefix = self._prefix + data, b""
+        return data and message(b"d", data)

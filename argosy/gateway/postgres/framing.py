@@ -26,27 +26,25 @@ class MessageQueue:
     def __init__(self) -> None:
         self.messages: deque[Message] = deque()
         self._queued_bytes = 0
-        self._parts: list[bytes] = []  # the start of the next message
-        self._part_bytes = 0
-        self._needed = 0  # `_parts` is not looked at before it has this many bytes.
+        self._partial = bytearray()  # the start of the next message
+        self._needed = 0  # `_partial` is not looked at before it has this many bytes.
         self._discarding: float = 0  # the bytes of a refused message that are still to come
 
     @property
     def size(self) -> int:
         """The bytes that the queue holds."""
-        return self._queued_bytes + self._part_bytes
+        return self._queued_bytes + len(self._partial)
 
     def feed(self, data: bytes, has_memory: bool = True) -> None:
         """Queue the messages that `data` completes. Without `has_memory`, a large message is refused."""
         if self._discarding:
             count = int(min(self._discarding, len(data)))
             data, self._discarding = data[count:], self._discarding - count
-        if self._parts:
-            self._parts.append(data)
-            self._part_bytes += len(data)
-            if self._part_bytes < self._needed and (has_memory or self._needed <= SMALL_MESSAGE_BYTES):
+        if self._partial:
+            self._partial += data
+            if len(self._partial) < self._needed and (has_memory or self._needed <= SMALL_MESSAGE_BYTES):
                 return
-            data, self._parts, self._part_bytes = b"".join(self._parts), [], 0
+            data, self._partial = bytes(self._partial), bytearray()
         position, size, self._needed = 0, len(data), 0
         while position + HEADER.size <= size:
             kind, length = HEADER.unpack_from(data, position)
@@ -67,7 +65,7 @@ class MessageQueue:
                 self._queued_bytes += length - 4 + MESSAGE_OVERHEAD_BYTES
             position = end
         if position < size:
-            self._parts, self._part_bytes = [data[position:]], size - position
+            self._partial += data[position:]
 
     def take(self) -> Message:
         """Remove the next message. The pieces of a COPY that follow each other become one."""

@@ -14,12 +14,15 @@ from argosy.gateway.base.context import open_gateway
 from argosy.gateway.base.log import node_log
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.child_process import exit_with_parent
+from argosy.node.base.clock import Clock
+from argosy.node.drivers.gc_tuning import GcTuner
 
 PARENT_CHECK_SECONDS = 1.0
 
 
 async def _serve(config: GatewayConfig, log: Any) -> None:
     servers = {name: importlib.import_module(PROTOCOLS[name].module) for name in config.listeners}
+    GcTuner(Clock()).install()  # Otherwise full collections would keep visiting all that was just imported.
     with trio.open_signal_receiver(signal.SIGTERM) as signals, open_gateway(config, log) as gateway:
         async with trio.open_nursery() as nursery:
             for name, descriptor in config.listeners.items():

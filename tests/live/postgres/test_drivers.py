@@ -96,6 +96,13 @@ def test_copy_out_gives_what_copy_in_takes(connection, form):
         assert cursor.execute(f"SELECT * FROM copy_{form} ORDER BY id").fetchall() == cursor.execute(source).fetchall()
 
 
+def test_binary_copy_can_be_read_row_by_row(connection):
+    for count in (0, 2):
+        with connection.cursor().copy(f"COPY (SELECT generate_series(1, {count})) TO STDOUT (FORMAT binary)") as copy:
+            copy.set_types(["int4"])
+            assert list(copy.rows()) == [(1,), (2,)][:count]
+
+
 def test_contended_statements_are_retried_by_the_gateway(server, connection):
     connection.execute(
         "CREATE TABLE contended (id integer PRIMARY KEY, n integer); INSERT INTO contended VALUES (1, 0)"

@@ -94,7 +94,7 @@ def data(text):
         ([query(COPY), wire.message("f", b"no\0"), query("SELECT 1")], "GE(57014)ZTDCZ"),
         ([run(COPY), SYNC, data("3\t0\n"), COPY_DONE, SYNC], "12GCZ"),
         ([run(COPY), SYNC, data("1\t0\n"), COPY_DONE, SYNC], "12GE(23505)Z"),
-        ([query("COPY t TO STDOUT"), run("COPY t TO STDOUT (FORMAT binary)"), SYNC], "HddcCZ12HddddcCZ"),
+        ([query("COPY t TO STDOUT"), run("COPY t TO STDOUT (FORMAT binary)"), SYNC], "HddcCZ12HdddcCZ"),
     ],
 )
 def test_answers(peer, messages, answer):
@@ -165,6 +165,15 @@ def test_cancellation_reaches_only_a_running_statement(peer):
     assert peer.backend.interrupt(cancelled)
     assert peer(COPY_DONE) == "E(57014)Z"
     assert peer.values("SELECT count(*) FROM t") == ["2"]
+
+
+def test_cancellation_between_statements_ends_the_query(peer):
+    peer.backend.input.feed(query("SET application_name = '';" * 100))
+    running = peer.backend.process()
+    next(running)
+    assert peer.backend.interrupt(SqlError("57014", "cancelled"))
+    running.close()
+    assert peer().lstrip("C") == "E(57014)Z" and len(peer.messages) < 100
 
 
 @pytest.mark.parametrize("method", ["execute", "sync"])

@@ -9,7 +9,15 @@ from typing import Any, NamedTuple
 from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import Rows
-from argosy.sql.system.objects import FIRST_ROLE_OID, NAMESPACES, OWNER_OID, CatalogObjects, Relation
+from argosy.sql.system.objects import (
+    FIRST_ROLE_OID,
+    NAMESPACES,
+    OWNER_OID,
+    SCHEMA_OWNER,
+    SCHEMA_OWNER_OID,
+    CatalogObjects,
+    Relation,
+)
 
 
 @dataclass(eq=False, slots=True)
@@ -103,4 +111,5 @@ class SystemContext(ABC):
         backend = self.backend
         others = backend.roles() if backend.is_admin else ()
         own = Role(backend.user, 0, backend.is_admin, True, backend.can_write)
-        return {OWNER_OID: own} | {FIRST_ROLE_OID + each.number: each for each in others if each.name != own.name}
+        builtin = {OWNER_OID: own, SCHEMA_OWNER_OID: Role(SCHEMA_OWNER, 0, False, True, True, can_login=False)}
+        return builtin | {FIRST_ROLE_OID + each.number: each for each in others if each.name != own.name}

@@ -21,6 +21,8 @@ from argosy.sql.system.types import type_key
 NAMESPACES = {PG_CATALOG: 11, PUBLIC: 2200, INFORMATION_SCHEMA: 13318}
 # Argosy's objects have no owner. Each session sees its own user under this OID, as the owner of everything.
 OWNER_OID = 10
+# The role that owns the schema `public`. With any other owner, pg_dump would write statements that change the schema.
+SCHEMA_OWNER, SCHEMA_OWNER_OID = "pg_database_owner", 6171
 DATABASE_OID = 16384
 FIRST_ROLE_OID, FIRST_OBJECT_OID, FIRST_MEMBER_OID = 1 << 15, 1 << 17, 1 << 30
 OID_MAX = (1 << 31) - 1  # Some clients read OIDs as signed integers.

@@ -10,7 +10,16 @@ from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 from argosy.sql.system.builtins import BTREE_OID, HEAP_OID, operator_class
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.objects import NAMESPACES, OWNER_OID, CatalogObjects, Constraint, Relation, identity_code
+from argosy.sql.system.objects import (
+    NAMESPACES,
+    OWNER_OID,
+    SCHEMA_OWNER,
+    SCHEMA_OWNER_OID,
+    CatalogObjects,
+    Constraint,
+    Relation,
+    identity_code,
+)
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows.registry import Row, rows_of
 from argosy.sql.system.types import OIDS
@@ -21,6 +30,7 @@ PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE = (
 )
 ACTION_CODES = {"no action": "a", "restrict": "r", "cascade": "c", "set null": "n", "set default": "d"}
 DESCENDING = 3  # the indoption of DESC, which includes NULLS FIRST
+PUBLIC_ACL = Array((f"{SCHEMA_OWNER}=UC/{SCHEMA_OWNER}", f"=U/{SCHEMA_OWNER}"))
 PUBLIC_COMMENT = "standard public schema"
 
 
@@ -42,7 +52,8 @@ def constraint_columns(constraint: Constraint) -> tuple[int, ...]:
 @rows_of("pg_namespace")
 def _namespaces(_: SystemContext) -> Iterator[Row]:
     for name, oid in NAMESPACES.items():
-        yield dict(oid=oid, nspname=name, nspowner=OWNER_OID)
+        owner, acl = (SCHEMA_OWNER_OID, PUBLIC_ACL) if name == PUBLIC else (OWNER_OID, None)
+        yield dict(oid=oid, nspname=name, nspowner=owner, nspacl=acl)
 
 
 @rows_of("pg_class")

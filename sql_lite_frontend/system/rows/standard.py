@@ -7,7 +7,7 @@ from argosy.sql.base.postgres.types import TYPES_BY_OID
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.system import builtins, types
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.objects import NAMESPACES, Attribute, Constraint, Relation, identity_code
+from argosy.sql.system.objects import NAMESPACES, SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, view_definition
 from argosy.sql.system.rows.registry import Lifetime, Row, rows_of
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
@@ -49,7 +49,8 @@ def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[
 @rows_of("schemata", Lifetime.USER)
 def _schemata(context: SystemContext) -> Iterator[Row]:
     for name in NAMESPACES:
-        yield dict(catalog_name=context.backend.database, schema_name=name, schema_owner=context.backend.user)
+        owner = SCHEMA_OWNER if name == PUBLIC else context.backend.user
+        yield dict(catalog_name=context.backend.database, schema_name=name, schema_owner=owner)
 
 
 @rows_of("information_schema_catalog_name enabled_roles", Lifetime.USER)

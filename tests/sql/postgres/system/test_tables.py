@@ -208,7 +208,7 @@ def test_only_an_admin_sees_other_users(pg):
     roles = [Role("root", 1, True, True, True), Role("ann", 2, False, True, False)]
     root = connect_as(pg, "root", roles=lambda: roles)
     ann = connect_as(pg, "ann", roles=lambda: roles, is_admin=False, can_write=False)
-    query = "SELECT rolname, rolsuper, rolpassword FROM pg_authid ORDER BY 1"
+    query = "SELECT rolname, rolsuper, rolpassword FROM pg_authid WHERE rolcanlogin ORDER BY 1"
     assert root(query) == [("ann", False, None), ("root", True, None)]
     assert ann(query) == [("ann", False, None)]
     assert root("SELECT has_table_privilege('ann', 't', 'select'), has_table_privilege('ann', 't', 'insert')") == [

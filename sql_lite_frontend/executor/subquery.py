@@ -48,6 +48,11 @@ def run_init_plans(
 
 def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Any]:
     """Evaluate a subquery to a scalar, an array, a boolean for EXISTS, a summary for IN or ANY, or a deferred error."""
+    if kind == "rows":  # A work table holds them all.
+        spool = execution.spool()
+        while (batch := (yield from source.next())) is not None:
+            spool.append(batch)
+        return spool
     try:
         if kind in ("in", "in rows"):
             rows_with_null, others = yield from _collect_rows(source, execution)

@@ -51,6 +51,7 @@ class PlanContext:
 
     `plan_query` plans a nested query. `init_plans` collects the uncorrelated subqueries in evaluation order.
     `work_tables` has one entry for each recursive query whose recursive part is being planned.
+    `shared_queries` has the init plan and the column names of each WITH query that is evaluated only once.
     """
 
     tables: Tables
@@ -59,6 +60,7 @@ class PlanContext:
     plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
     init_plans: list[plan.InitPlan] = field(default_factory=list)
     work_tables: list[plan.WorkTable] = field(default_factory=list)
+    shared_queries: dict[ast.Query, tuple[plan.InitPlan, tuple[str, ...]]] = field(default_factory=dict)
     extra_params: int = 0
     environment_parameter: Parameter | None = None
     uses_session: bool = False

@@ -108,7 +108,7 @@ def _indirection(translator: "Translator", fields: Node) -> Any:
     if not any(each.get("is_slice") for each in indices):
         return call("subscript", (value, *translator.expressions(each["uidx"] for each in indices)), value.location)
     omitted, one = ast.Constant(True, Type.BOOLEAN), ast.Constant(1, Type.INTEGER, declared="INT4")
-    limits = []
+    limits: list[Any] = []
     for each in indices:  # Beside a slice, a plain subscript `n` means `1:n`.
         low = translator.optional(each.get("lidx")) or (omitted if each.get("is_slice") else one)
         limits += low, translator.optional(each.get("uidx")) or omitted

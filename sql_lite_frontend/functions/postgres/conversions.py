@@ -129,7 +129,7 @@ def _to_string(source: PgType, target: PgType) -> Conversion:
     finish = fit or str
     if _depends_on_zone(source):
         return Conversion(Mode.ASSIGNMENT, lambda zone, value: finish(text_encoder(source, zone)(value)), True)
-    write = _TO_TEXT.get(source.name) or text_encoder(source)
+    write = (target.name != "name" and _TO_TEXT.get(source.name)) or text_encoder(source)
     return Conversion(Mode.ASSIGNMENT, write if fit is None else lambda value: finish(write(value)))
 
 

@@ -92,9 +92,10 @@ def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterat
     """Yield the matches that begin at the 1-based position `start` or later. Raises 2201B, 22023 or 54000."""
     if start < 1:
         raise SqlError("22023", f'invalid value for parameter "start": {start}')
+    compiled = _compile(pattern, flags, True)
     try:
         if start <= len(text) + 1:
-            yield from _compile(pattern, flags, True).finditer(text, start - 1, timeout=MATCH_SECONDS_MAX)
+            yield from compiled.finditer(text, start - 1, timeout=MATCH_SECONDS_MAX)
     except (TimeoutError, MemoryError):
         raise _too_slow() from None
 

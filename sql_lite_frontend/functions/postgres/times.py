@@ -4,16 +4,19 @@ import math
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import partial
+from operator import mul, truediv
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.interval import Interval
+from argosy.sql.base.interval import MONTH_DAYS, SECOND_MICROS, Interval
 from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, read_interval, to_local
 from argosy.sql.functions.library import times
+from argosy.sql.functions.postgres.arithmetic import division_by_zero
 from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.postgres.shared import restated, share, shared
 
 OVERFLOW = "22008"
+DAY_SECONDS = 86_400
 # The operators that need no time zone: their name, their operands and their result.
 _OPERATORS = (
     ("+", "date int4", "date"), ("+", "int4 date", "date"), ("-", "date int4", "date"), ("-", "date date", "int4"),
@@ -52,10 +55,25 @@ def _finite(function: Callable[..., Any], *arguments: Any) -> Any:
     return restated(OVERFLOW, function)(*arguments)
 
 
+def _scale(operation: Callable[[float, float], float], value: Interval, number: float) -> Interval:
+    """Multiply or divide each part. The fractions of months become days, and those of days become time."""
+    try:
+        months, days, micros = (operation(each, number) for each in value.parts)
+        extra_days = round((months - int(months)) * MONTH_DAYS, 6)
+        seconds = round((days - int(days) + extra_days - int(extra_days)) * DAY_SECONDS, 6)
+        carried = int(seconds / DAY_SECONDS)
+        micros += (seconds - carried * DAY_SECONDS) * SECOND_MICROS
+        return Interval(int(months), int(days) + int(extra_days) + carried, round(micros))
+    except ZeroDivisionError:
+        raise division_by_zero() from None
+    except (OverflowError, ValueError, SqlError):
+        raise SqlError(OVERFLOW, "interval out of range") from None
+
+
 def _fixed_zone(offset: Interval) -> tzinfo:
     if offset.parts[:2] != (0, 0) or abs(offset) >= timedelta(days=1):
         raise SqlError("22023", "an interval that is a time zone must be shorter than a day")
-    return timezone(timedelta(microseconds=offset.parts[2]))
+    return timezone(timedelta(seconds=int(offset.parts[2] / SECOND_MICROS)))
 
 
 def _bin(stride: Interval, value: datetime, origin: datetime) -> Any:
@@ -101,8 +119,6 @@ def _make_timestamptz(zone: tzinfo, *fields: Any) -> datetime:
 def _define_families() -> None:
     for name, operands, result in _OPERATORS:
         define(name, operands, result, restated(OVERFLOW, shared(name, operands, times.OPERATORS)))
-    for name, operands in (("*", "interval float8"), ("*", "float8 interval"), ("/", "interval float8")):
-        define(name, operands, "interval", partial(_finite, shared(name, operands, times.OPERATORS)))
     for kind, add, context in (("date", _add_to_date, ""), ("timestamptz", _add_in, "zone")):
         result = "timestamp" if kind == "date" else kind
         define("+", f"{kind} interval", result, add, context=context)
@@ -138,6 +154,9 @@ def _negated(add: Callable[..., Any], *arguments: Any) -> Any:
 
 _define_families()
 define("interval", "text text", "interval", read_interval)
+define("*", "interval float8", "interval", partial(_scale, mul))
+define("*", "float8 interval", "interval", lambda number, value: _scale(mul, value, number))
+define("/", "interval float8", "interval", partial(_scale, truediv))
 define("neg -", "interval", "interval", times.negate)
 define("date_add", "timestamptz interval", "timestamptz", _add_in, context="zone")
 define("date_subtract", "timestamptz interval", "timestamptz", partial(_negated, _add_in), context="zone")

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.postgres.types import named_type
-from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.accumulators import Collector
 from argosy.sql.functions.aggregate import JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES, WIDE_SUM
@@ -19,7 +19,6 @@ from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS
 from argosy.sql.planner.binding.coercion import strict, to_client_type
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
-from argosy.sql.planner.postgres.operators import comparable
 from argosy.sql.planner.postgres.registry import Arguments, Mode, Site
 
 # Registers an aggregate and returns the field of its result. It takes the name, the input and the `TypeInfo` of the
@@ -57,7 +56,8 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name == "count":
         return register(name, bare(value), _INT8.info)
     if name in ("min", "max", "mode", "percentile_disc"):
-        comparable(value, value, site)
+        if value.type in JSON_TYPES:
+            return None
         result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
         declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
         return register(name, value, result.info._replace(declared=declared))

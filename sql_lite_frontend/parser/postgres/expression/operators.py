@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from argosy.sql.parser.postgres.translator import Translator
 
 PATTERN_OPERATORS = {"~~": "like", "~~*": "ilike", "!~~": "like", "!~~*": "ilike"}
-PREFIX_OPERATORS = {"-": "neg", "~": "~", "@": "abs", "|/": "sqrt", "||/": "cbrt"}
+PREFIX_OPERATORS = {"+": "+", "-": "neg", "~": "~", "@": "abs", "|/": "sqrt", "||/": "cbrt"}
 _CONNECTIVES = {"AND_EXPR": "and", "OR_EXPR": "or", "NOT_EXPR": "not"}
 _SUBQUERY_KINDS = {"EXISTS_SUBLINK": "exists", "EXPR_SUBLINK": "scalar", "ARRAY_SUBLINK": "array"}
 
@@ -40,8 +40,6 @@ def _operator(translator: "Translator", name: str, left: Node | None, right: Nod
 
 
 def _prefix_operator(name: str, operand: Any, location: int) -> Any:
-    if name == "+":  # The product accepts only numbers, and keeps their type.
-        return call("*", (operand, ast.Constant(1, Type.INTEGER, location, "SMALLINT")), location)
     if name not in PREFIX_OPERATORS:
         raise SqlError("42883", f"prefix operator {name} does not exist", location)
     return call(PREFIX_OPERATORS[name], (operand,), location)

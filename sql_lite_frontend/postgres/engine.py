@@ -1,11 +1,18 @@
 """The SQL engine of PostgreSQL connections."""
 
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.parser.postgres.script import PostgresStatement, parse_script
 from argosy.sql.parser.postgres.templates import Templates
 from argosy.sql.session.session import SqlEngine
+
+RunElsewhere = Callable[[Callable[[], Any]], Coro[Any]]  # calls a function outside the event loop
 
 
 class PostgresEngine(SqlEngine):
@@ -27,3 +34,9 @@ class PostgresEngine(SqlEngine):
             script = parse_script(text)
             self._scripts.add(text, script, text, STATEMENT_CACHE_SIZE)
         return script
+
+    def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
+        """Let `run` parse a long text, so that a `parse_script` that follows at once is quick. Raises SqlError."""
+        if text not in self._scripts:
+            script = yield from run(partial(parse_script, text))
+            self._scripts.add(text, script, text, STATEMENT_CACHE_SIZE)

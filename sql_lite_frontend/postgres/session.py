@@ -16,7 +16,7 @@ from argosy.sql.parser.postgres.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
 from argosy.sql.postgres.commands import Commands
 from argosy.sql.postgres.copying import CopyIn
-from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.inlined import Inlined
 from argosy.sql.postgres.portals import NamedObjects, Portal
@@ -78,6 +78,11 @@ class PostgresSession:
         if match := self._engine.templates.match(text):
             return [PostgresStatement(Inlined(text, *match), 0, text, 0, match[0].source.tag)]
         return self._parse(text)
+
+    def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
+        """Do the slow part of a `parse` or `prepare` that follows at once, without holding up other sessions."""
+        self._transactions.start_statement()
+        return self._for_client(self._engine.parse_ahead(text, run), 0)
 
     def _parse(self, text: str) -> list[PostgresStatement]:
         try:

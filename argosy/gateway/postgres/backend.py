@@ -22,6 +22,7 @@ from argosy.sql.postgres.session import Portal, PostgresSession
 
 OUTPUT_BYTES: Final = 64 << 10  # More answers than this are sent, after which a conflict is reported.
 REPLAY_BYTES_MAX: Final = 4 << 20  # the messages of a transaction that are kept for a retry
+LONG_TEXT_CHARS: Final = 16 << 10  # A longer text is parsed in a thread. A mebibyte takes seconds.
 STEPS_PER_TURN: Final = 32  # After so many steps, other connections run.
 
 # The steps into which a Query is divided.
@@ -38,6 +39,9 @@ class Link(Protocol):
 
     def send(self, data: bytearray) -> Coro[None]:
         """Take output at once, and then wait until the client has room for more."""
+
+    def run_in_thread(self, function: Callable[[], Any]) -> Coro[Any]:
+        """Return the result of a function, and let other connections run meanwhile."""
 
     def set_statement_timer(self, seconds: float) -> None:
         """Cancel the running statement after `seconds`. With 0, stop the timer."""
@@ -258,8 +262,11 @@ class Backend:
     def _text(self, data: bytes) -> str:
         return decode_text(data, self._formats.encoding) if data else ""
 
-    def _query(self, body: bytes) -> None:
-        statements = self._session.parse(self._text(frontend.read_string(body)))
+    def _query(self, body: bytes) -> Coro[None]:
+        text = self._text(frontend.read_string(body))
+        if len(text) > LONG_TEXT_CHARS:
+            yield from self._session.parse_ahead(text, self._link.run_in_thread)
+        statements = self._session.parse(text)
         self._steps.appendleft((_END_OF_QUERY, b""))
         if not statements:
             self._output += out.EMPTY_QUERY
@@ -288,8 +295,11 @@ class Backend:
     # -- The extended protocol ---------------------------------------------------------------------------------------
 
     def _parse(self, body: bytes) -> Coro[None]:
-        name, text, type_oids = frontend.read_parse(body)
-        yield from self._session.prepare(self._text(name), self._text(text), type_oids)
+        name, data, type_oids = frontend.read_parse(body)
+        text = self._text(data)
+        if len(text) > LONG_TEXT_CHARS:
+            yield from self._session.parse_ahead(text, self._link.run_in_thread)
+        yield from self._session.prepare(self._text(name), text, type_oids)
         self._output += out.PARSE_COMPLETE
 
     def _bind(self, body: bytes) -> None:

@@ -7,7 +7,7 @@ its answers itself. The task therefore notices a disconnection while a statement
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from math import inf
 from pathlib import Path
 from typing import Any, Final
@@ -38,6 +38,8 @@ class Shared:
     gateway: Gateway
     logins: Logins
     input_bytes: int = 0
+    # The threads share one core, and each takes memory and turns from the event loop.
+    threads: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
 
     def log_internal_error(self, error: Exception) -> None:
         """Log where an error was raised. Its message is left out, because it may quote a statement or a value."""
@@ -73,10 +75,11 @@ class Connection:
                 with suppress(Disconnected):
                     await self._read()
                 await self._wait_for_worker(LINGER_SECONDS)
-                nursery.cancel_scope.cancel()
-            self._nursery, self._backend.is_closed = None, True
+                self._end()
+            self._nursery = None
             self._wake_worker()
-            if not self._backend.interrupt(SqlError("08006", "connection to client lost")):
+            self._backend.interrupt(SqlError("08006", "connection to client lost"))
+            if self._session.committing:
                 await self._wait_for_worker(COMMIT_SECONDS_MAX)
         finally:
             if trio.current_effective_deadline() == -inf:
@@ -108,6 +111,7 @@ class Connection:
                 self.terminate(SqlError("28000", f"terminating connection because {change}"))
 
     def _end(self) -> None:
+        self._backend.is_closed = True
         if self._nursery is not None:
             self._nursery.cancel_scope.cancel()
 
@@ -172,6 +176,29 @@ class Connection:
             self._end()
         if self._progress is not None:
             self._progress.set()
+
+    def run_in_thread(self, function: Callable[[], Any]) -> Coro[Any]:
+        """Return the result of a function that runs in a thread. If this is closed, the thread is abandoned."""
+        scope, finished, outcome = trio.CancelScope(), Signal(), list[Any]()
+
+        async def run() -> None:
+            with scope:
+                try:
+                    threads = self._shared.threads
+                    outcome.append(await trio.to_thread.run_sync(function, limiter=threads, abandon_on_cancel=True))
+                except Exception as error:
+                    outcome.append(error)
+                self._shared.gateway.runner.spawn(_set_signal(finished))
+
+        assert self._nursery is not None, "a closed backend starts no step"
+        self._nursery.start_soon(run)
+        try:
+            yield from Wait(finished)
+        finally:
+            scope.cancel()
+        if isinstance(outcome[0], Exception):
+            raise outcome.pop()
+        return outcome[0]
 
     # -- Output ------------------------------------------------------------------------------------------------------
 

@@ -17,6 +17,7 @@ from psycopg import errors
 
 from argosy import dbapi
 from argosy.bench.harness.cluster import wait_for
+from argosy.gateway.postgres.backend import LONG_TEXT_CHARS
 from tests.argosy.gateway.postgres import wire
 
 ENDLESS = "SELECT count(*) FROM generate_series(1, 100000) a, generate_series(1, 100000) b WHERE a + b < 0"
@@ -135,6 +136,15 @@ def test_long_query_lets_others_run_and_can_be_cancelled(server, connection):
         wait_for("the cancellation", lambda: busy.cancel_safe() or result.done())
         assert isinstance(result.exception(), errors.QueryCanceled)
         assert busy.execute("SELECT 1").fetchone() == (1,)
+
+
+def test_long_text_is_parsed_in_a_thread(connection):
+    padding = f"/* {'x' * LONG_TEXT_CHARS} */ "
+    assert connection.execute(padding + "SELECT 1").fetchone() == (1,)
+    assert connection.execute(padding + "SELECT %s", [2]).fetchone() == (2,)
+    with pytest.raises(errors.SyntaxError) as caught:
+        connection.execute(padding + "SELEC")
+    assert caught.value.diag.statement_position == str(len(padding) + 1)
 
 
 def test_timeouts(connection):

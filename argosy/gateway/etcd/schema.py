@@ -91,11 +91,10 @@ def _add_field(message: descriptor_pb2.DescriptorProto, declaration: str) -> Non
     number, name, marked_type = declaration.split()
     type_name = marked_type.lstrip("*|")
     label = _Field.LABEL_REPEATED if marked_type.startswith("*") else _Field.LABEL_OPTIONAL
-    field = message.field.add(name=name, number=int(number), label=label)
-    if marked_type.startswith("|"):
-        if not message.oneof_decl:
-            message.oneof_decl.add(name="union")
-        field.oneof_index = 0
+    in_union = marked_type.startswith("|")
+    if in_union and not message.oneof_decl:
+        message.oneof_decl.add(name="union")
+    field = message.field.add(name=name, number=int(number), label=label, oneof_index=0 if in_union else None)
     if type_name in ENUMS:
         field.type, field.type_name = _Field.TYPE_ENUM, f".{_PACKAGE}.{type_name}.Value"
     elif type_name in MESSAGES:

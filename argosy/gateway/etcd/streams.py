@@ -91,11 +91,18 @@ async def status(context: CallContext, _: Any) -> None:
     cluster = context.services.cluster
     view = await cluster.view.get()
     revision = await cluster.revision() if view.leader else view.revision
-    message = context.responses.new(pb.StatusResponse, revision, version=VERSION, leader=view.leader)
-    message.dbSize = message.dbSizeInUse = max(view.size, 1)  # Tools divide by it.
-    message.raftTerm, message.raftIndex, message.raftAppliedIndex = RAFT_TERM, revision, revision
-    message.errors.extend([] if view.leader else [NO_LEADER])
-    context.call.send(message)
+    size = max(view.size, 1)  # Tools divide by it.
+    fields = {
+        "version": VERSION,
+        "dbSize": size,
+        "dbSizeInUse": size,
+        "leader": view.leader,
+        "raftTerm": RAFT_TERM,
+        "raftIndex": revision,
+        "raftAppliedIndex": revision,
+        "errors": [] if view.leader else [NO_LEADER],
+    }
+    context.call.send(context.responses.new(pb.StatusResponse, revision, **fields))
 
 
 async def alarm(context: CallContext, request: Any) -> None:

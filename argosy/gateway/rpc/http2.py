@@ -65,7 +65,7 @@ class _HeaderDecoder:
         entries = table.dynamic_entries
         size, count, newest = table.maxsize, len(entries), entries[0] if entries else None
         try:
-            headers: dict[bytes, bytes] = dict(self._decoder.decode(block, raw=True))  # type: ignore[arg-type]
+            headers: dict[bytes, bytes] = dict(self._decoder.decode(block, raw=True))
         except hpack.OversizedHeaderListError as error:
             raise _Violation(ENHANCE_YOUR_CALM, "the request's headers are too large") from error
         except (hpack.HPACKError, IndexError, ValueError) as error:

@@ -51,3 +51,11 @@ def test_taken_default_port_of_a_gateway_is_replaced(tmp_path):
         assert "--pg-listen=127.0.0.1:0" in layout.gateway_options(layout.NodePlan(1, tmp_path, listen, {}))
         asked = layout.gateway_options(layout.NodePlan(1, tmp_path, listen, {"pg": "127.0.0.1:5432"}))
         assert [each for each in asked if each.startswith("--pg")] == ["--pg-listen=127.0.0.1:5432"]
+
+
+def test_gateways_get_consecutive_ports_too(tmp_path, monkeypatch):
+    with pytest.raises(click.ClickException, match="pass a lower --etcd-port"):
+        layout.plan_nodes(tmp_path, 1, 0, {"etcd": layout.PORT_MAX + 1})
+    monkeypatch.setattr(layout, "_require_free", lambda *_: None)
+    plans = layout.plan_nodes(tmp_path, 2, 0, {"etcd": 2379})
+    assert [each.gateways for each in plans] == [{"etcd": "127.0.0.1:2379"}, {"etcd": "127.0.0.1:2380"}]

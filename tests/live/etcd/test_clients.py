@@ -122,7 +122,7 @@ def check_bad_requests(client, _):
     assert failure(client.call, "Txn", success=[{}] * 20_000)[1] == "etcdserver: too many operations in txn request"
     assert failure(client.call, "Resign") == (2, '"leader" field must be provided')
     assert failure(client.open("/etcdserverpb.Maintenance/Snapshot").receive)[0] == 12
-    assert client.call("Check").status == 1
+    assert client.call("Check").status == client.call("Status").header.raft_term == 1
     ranges = [client.start("Range", key=b"gzip", range_end=b"gziq") for _ in range(40)]
     assert [each.receive().count for each in ranges] == [1] * 40
 

@@ -47,6 +47,7 @@ READ_ONLY = {
     "max_identifier_length": "63",
     "max_index_keys": "32",
     "max_prepared_transactions": "0",
+    "password_encryption": "scram-sha-256",
     "server_encoding": "UTF8",
     "server_version": SERVER_VERSION,
     "server_version_num": "170000",
@@ -93,6 +94,13 @@ DEFAULTS = {name: each.default for name, each in SETTINGS.items()} | READ_ONLY |
 DEFAULTS |= {"search_path": '"$user", public', "role": "none", "session_authorization": ""}
 
 _SPELLINGS = {"datestyle": "DateStyle", "intervalstyle": "IntervalStyle", "timezone": "TimeZone"}
+# As a setting these have summer time, whereas in a timestamp they are fixed offsets.
+_SUMMER_TIME_ZONES = {
+    "CET": "Europe/Brussels",
+    "MET": "Europe/Brussels",
+    "EET": "Europe/Athens",
+    "WET": "Europe/Lisbon",
+}
 _UNITS = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000, "ms": 1, "us": 0.001}  # in milliseconds
 _DURATION = re.compile(r"\s*([0-9]{1,12}(?:\.[0-9]{0,12})?)\s*(us|ms|s|min|h|d)?\s*")
 _CUSTOM_NAME = re.compile(r"[^\W\d][\w$]*(\.[^\W\d][\w$]*)+")
@@ -140,7 +148,7 @@ def zone_of(name: str) -> tzinfo:
     """Return the time zone for a checked value of TimeZone."""
     if match := _BRACKETED_ZONE.fullmatch(name):
         return timezone(int(match[1] + "1") * timedelta(hours=int(match[2]), minutes=int(match[3] or 0)))
-    return UTC if name.upper() in ("UTC", "ETC/UTC") else find_zone(name)
+    return UTC if name.upper() in ("UTC", "ETC/UTC") else find_zone(_SUMMER_TIME_ZONES.get(name.upper(), name))
 
 
 def _time_zone(name: str, value: str) -> str:
@@ -155,14 +163,15 @@ def _time_zone(name: str, value: str) -> str:
         zone = zone_of(value)
     except (SqlError, ValueError):
         raise _invalid(name, value, "use a name such as 'Europe/Paris'") from None
-    return getattr(zone, "key", None) or value.upper()
+    key: str = getattr(zone, "key", "Etc/UTC")
+    return key if key.upper() == value.upper() else value.upper()
 
 
 def _date_style(name: str, value: str) -> str:
     words = set(value.lower().replace(",", " ").split())
-    if not words or not words <= {"iso", "mdy", "us", "noneuro", "noneuropean", "ymd", "dmy", "euro", "european"}:
-        raise _unsupported(name, value, "dates are written in the ISO format")
-    return "ISO, " + ("YMD" if "ymd" in words else "DMY" if words & {"dmy", "euro", "european"} else "MDY")
+    if not words or not words <= {"iso", "mdy", "us", "noneuro", "noneuropean", "ymd"}:
+        raise _unsupported(name, value, "dates are written in the ISO format, and are never read with the day first")
+    return "ISO, YMD" if "ymd" in words else "ISO, MDY"
 
 
 def _search_path(name: str, value: str) -> str:

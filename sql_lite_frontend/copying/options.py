@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS as ALL_COLUMNS
+from argosy.sql.parser.utility.postgres_ast import COLUMN_OPTIONS as COLUMN_OPTIONS
+from argosy.sql.parser.utility.postgres_ast import TEXT_OPTIONS as TEXT_OPTIONS
 
 END_OF_DATA = "\\."
 BACKSLASH_ESCAPE = re.compile(rb"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|(.))", re.DOTALL)
 ESCAPED_LETTERS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
 HEADER_VALUES = {"true": "on", "on": "on", "1": "on", "false": "", "off": "", "0": "", "match": "match"}
-TEXT_OPTIONS = ("format", "header", "delimiter", "null", "encoding", "quote", "escape")
-COLUMN_OPTIONS = ("force_quote", "force_not_null", "force_null")
-ALL_COLUMNS = ("",)  # Stands for `*`, since no column has an empty name.
 
 
 @dataclass(frozen=True, slots=True)

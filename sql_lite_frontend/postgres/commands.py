@@ -13,6 +13,7 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
+from argosy.sql.parser.postgres.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
@@ -135,7 +136,7 @@ class Commands:
             except SqlError as error:
                 error.offset = None  # It refers to the template.
                 raise
-        (source,) = self._engine.parse_script(statement.text)
+        (source,) = parse_script(statement.text)
         portal.prepared = undescribed(source)
         if isinstance(source.statement, pg.Refused):
             raise source.statement.error.with_traceback(None)

@@ -7,12 +7,12 @@ import re
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.copying.options import ALL_COLUMNS, COLUMN_OPTIONS, TEXT_OPTIONS
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres import dml
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, rule, strings, unsupported, unwrap
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.utility import postgres_ast
+from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS, COLUMN_OPTIONS, TEXT_OPTIONS
 
 Translated = tuple[Any, str]
 
@@ -29,7 +29,9 @@ _BOOLEANS = {"true": True, "on": True, "1": True, "false": False, "off": False, 
 
 def _text(node: Node | None) -> str:
     """Return the value of an option or a setting as text. An option without a value is on."""
-    kind, fields = ("Boolean", {"boolval": True}) if node is None else unwrap(node)
+    if node is None:
+        return "true"
+    kind, fields = unwrap(node)
     if kind == "A_Const":
         kind = next(each for each in fields if each != "location")
         fields = fields[kind]

@@ -104,7 +104,7 @@ def _build(text: str, parts: Sequence[str], literals: Sequence[str]) -> Template
             return None
     original = _only_statement(text)
     starts = set() if original is None else {each.location + original.offset for each in _liftable(original.statement)}
-    pieces, types, lifted, fixed, offset = [], [], [], [], 0
+    pieces, types, lifted, fixed, offset = list[str](), [], [], [], 0
     for position, (part, literal) in enumerate(zip(parts, literals, strict=True)):
         offset += len(part)
         is_negative = part.endswith("-") and offset - 1 in starts

@@ -11,6 +11,10 @@ from argosy.sql.base.declared import ColumnType
 from argosy.sql.parser import ast
 
 FETCH_ALL = (1 << 63) - 1  # the count of FETCH ALL
+# The options of COPY, by the kind of their value.
+TEXT_OPTIONS = ("format", "header", "delimiter", "null", "encoding", "quote", "escape")
+COLUMN_OPTIONS = ("force_quote", "force_not_null", "force_null")
+ALL_COLUMNS = ("",)  # Stands for `*`, since no column has an empty name.
 
 
 @dataclass(frozen=True, slots=True)

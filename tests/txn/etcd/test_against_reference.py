@@ -16,6 +16,9 @@ KEYS = [b"\0", b"a", b"a\0", b"ab", b"b", b"c", b"d", b"m", b"x", b"x" * 400, b"
 BOUNDS = [*KEYS, b"x" * 500]
 VALUES = [b"", b"1", b"2", b"\0" * 40]
 LEASES = [7, -7]
+RESULTS = [m.EQUAL, m.GREATER, m.LESS, m.NOT_EQUAL]
+TARGETS = [m.TARGET_VERSION, m.TARGET_CREATE, m.TARGET_MOD, m.TARGET_VALUE, m.TARGET_LEASE]
+SORT_TARGETS = [m.BY_KEY, m.BY_VERSION, m.BY_CREATE, m.BY_MOD, m.BY_VALUE]
 METHODS = {m.RangeRequest: "range", m.PutRequest: "put", m.DeleteRangeRequest: "delete_range", m.TxnRequest: "txn"}
 
 
@@ -35,7 +38,7 @@ class Requests:
     def range(self):
         rng, rarely = self.rng, self.rarely
         span = rarely((b"\0", b"\0"), self.span(), 0.5)
-        options = rng.randint(-1, 4), rarely(self.revision()), rng.randint(0, 2), rng.randint(0, 4)
+        options = rng.randint(-1, 4), rarely(self.revision()), rng.randint(0, 2), rng.choice(SORT_TARGETS)
         flags = [rarely(True, False) for _ in range(3)]
         return m.RangeRequest(*span, *options, *flags, *[rarely(self.revision(), 0, 0.1) for _ in range(4)])
 
@@ -52,7 +55,7 @@ class Requests:
         rng = self.rng
         revisions = [self.rarely(self.revision(), 0, 0.7) for _ in range(2)]
         operands = rng.randint(0, 2), *revisions, rng.choice(VALUES), rng.choice([0, *LEASES])
-        return m.Compare(rng.randint(0, 3), rng.randint(0, 4), key, *operands, range_end)
+        return m.Compare(rng.choice(RESULTS), rng.choice(TARGETS), key, *operands, range_end)
 
     def swap(self):
         write = self.rng.choice((self.put, self.delete))()
@@ -105,6 +108,13 @@ def compare_request(run, store, reference, revisions, request):
     if reference.revision == len(revisions):
         revisions.append(response.revision)
     assert mapped(response, None) == mapped(expected, revisions), request
+
+
+def test_serializable_read_is_current(run, store):
+    run(store.put(m.PutRequest(b"k")))
+    request = m.RangeRequest(b"k")
+    request.serializable = True
+    assert run(store.range(request)).count == 1
 
 
 def events_until_now(run, store, watch):

@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from math import gcd
 from multiprocessing import connection, get_context
 from random import SystemRandom
 from typing import Any
@@ -96,6 +97,9 @@ def format_coverage_gaps(probes: tuple[CoverageProbe, ...], result: SoakResult) 
 def generate_runs(seed: int, seconds: float) -> Iterator[RunConfig]:
     """Yield runs with consecutive seeds, cycling through the workloads."""
     workloads = sorted(WORKLOADS)
+    # If the cycle shared a factor with the period of a kind of run, some workloads would never get that kind.
+    while gcd(len(workloads), LONG_EVERY * FILES_EVERY * WILD_CLOCKS_EVERY * NO_LEASES_EVERY) > 1:
+        workloads.append(workloads[len(workloads) - len(WORKLOADS)])
     number = 0
     while True:
         long = number % LONG_EVERY == LONG_EVERY - 1

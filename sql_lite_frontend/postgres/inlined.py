@@ -12,7 +12,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_decoder
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.builder import compile_plan
+from argosy.sql.executor.system.origins import compile_with_origins
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.postgres.templates import Template
 from argosy.sql.planner import plan
@@ -67,7 +67,7 @@ def plan_template(template: Template, engine: EngineResources, state: Transactio
     if any(index.predicate for each in scans for index in each.table.indexes):
         return TemplatePlan(schema.version)  # Only a constant can show that a partial index applies.
     key, types = (source.text, (schema.version, template.types)), planned.param_types
-    schema.cache_plan(key, compile_plan(planned))
+    schema.cache_plan(key, compile_with_origins(planned))
     parsed = replace(cached_statement(source.text, source.statement, types), plan_key=key, only_version=schema.version)
     quoted = tuple((i, types[i]) for i, each in enumerate(template.types) if each.type is Type.UNKNOWN)
     return TemplatePlan(schema.version, Prepared(parsed, source.tag, None), quoted)

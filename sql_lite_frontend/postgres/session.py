@@ -60,6 +60,7 @@ class PostgresSession:
             settings=self._setting_rows,
             prepared=self._prepared_rows,
             cursors=self._cursor_rows,
+            text_encoder=self.text_encoder,
         )
         self._transactions = Transactions(engine, state)
         self._commands = Commands(self._transactions, state, self._objects)

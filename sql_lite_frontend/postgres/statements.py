@@ -9,7 +9,8 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import pg_type_of, type_modifier
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.builder import Executable, compile_plan
+from argosy.sql.executor.builder import Executable
+from argosy.sql.executor.system.origins import compile_with_origins
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
@@ -101,7 +102,7 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     compiled: Executable | None = schema.plans.get(parsed.plan_key)
     if compiled is None:
         plan = yield from prepare_statement(statement, parsed.param_spec, schema, state, prepared.parameter_types)
-        compiled = schema.cache_plan(parsed.plan_key, compile_plan(plan))
+        compiled = schema.cache_plan(parsed.plan_key, compile_with_origins(plan))
     if UNKNOWN in prepared.parameter_types:
         inferred = [TypeInfo(each.type, True, each.declared) for each in compiled.prepared.param_types]
         prepared.parsed = cached_statement(parsed.text, parsed.statement, inferred)

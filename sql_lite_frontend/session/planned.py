@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.base.values import SQL_TYPES
@@ -63,7 +64,7 @@ def execute_planned(
         prepared = yield from prepare_statement(
             parsed.statement, parsed.param_spec, schema, state, parsed.param_types or parameter_types(params)
         )
-        compiled = schema.cache_plan(cache_key, compile_plan(prepared))
+        compiled = schema.cache_plan(cache_key, _compile(prepared, parsed.dialect))
     if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
         value = yield from transaction.get(prefetch_key)
         return Result(
@@ -93,6 +94,14 @@ def current_schema(engine: EngineResources, state: TransactionState, prefetch_ke
     schema: Schema = state.schema or (yield from engine.schemas.current(transaction, prefetch_key))
     state.schema = schema
     return schema
+
+
+def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:
+    if dialect is not Dialect.POSTGRES:
+        return compile_plan(prepared)
+    from argosy.sql.executor.system.origins import compile_with_origins
+
+    return compile_with_origins(prepared)
 
 
 def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionState) -> Coro[bool]:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from zlib import crc32
 
 from argosy.sql.base.system.names import quote_name
-from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.base.system.relations import FIRST_OBJECT_OID, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
@@ -24,7 +24,7 @@ OWNER_OID = 10
 # The role that owns the schema `public`. With any other owner, pg_dump would write statements that change the schema.
 SCHEMA_OWNER, SCHEMA_OWNER_OID = "pg_database_owner", 6171
 DATABASE_OID = 16384
-FIRST_ROLE_OID, FIRST_OBJECT_OID, FIRST_MEMBER_OID = 1 << 15, 1 << 17, 1 << 30
+FIRST_ROLE_OID, FIRST_MEMBER_OID = 1 << 15, 1 << 30
 OID_MAX = (1 << 31) - 1  # Some clients read OIDs as signed integers.
 
 
@@ -42,7 +42,8 @@ class Relation:
     """A row of pg_class. `kind` is its relkind, and `source` is its descriptor, or None for a system relation.
 
     An index has the relation of its `table`. A table has `indexes` and `constraints`, and `is_referenced` if a foreign
-    key refers to it. A sequence that belongs to a column has an `owner`.
+    key refers to it. A sequence that belongs to a column has an `owner`. A user's table or view has a row type,
+    with the OID `type_oid`. The engine has no values of that type, but clients tell tables by it.
     """
 
     oid: int
@@ -56,6 +57,7 @@ class Relation:
     indexes: list["Relation"] = field(default_factory=list)
     constraints: list["Constraint"] = field(default_factory=list)
     is_referenced: bool = False
+    type_oid: int = 0
     owner: tuple["Relation", Attribute] | None = None
 
     def text(self, qualified: bool) -> str:
@@ -127,6 +129,7 @@ class CatalogObjects:
         self.constraints: dict[int, Constraint] = {}
         self.defaults: dict[int, tuple[Relation, Attribute]] = {}
         self.rules: dict[int, Relation] = {}
+        self.row_types: dict[int, Relation] = {}
         self.by_name = {(each.schema, each.name): each for each in self.relations.values()}
         self._member_oids: set[int] = set()
         sources: list[Table | View | Sequence] = [*tables, *views, *sequences]
@@ -141,6 +144,9 @@ class CatalogObjects:
                 self._add_foreign_key(table, key)
         for view in self.views:
             self.rules[self._member_oid(view, "rule", 0)] = view
+        for each in (*self.tables, *self.views):
+            each.type_oid = self._member_oid(each, "type", 0)
+            self.row_types[each.type_oid] = each
 
     @property
     def indexes(self) -> list[Relation]:

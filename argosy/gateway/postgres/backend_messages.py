@@ -9,6 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.encodings import UTF8, Encoding
 from argosy.sql.base.postgres.types import pg_type_of, type_modifier
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.system.origins import COMPUTED, Origin
 
 AUTHENTICATION_OK, SASL, SASL_CONTINUE, SASL_FINAL = 0, 10, 11, 12
 _FIELD_CODES: Final = {
@@ -71,13 +72,17 @@ def parameter_description(oids: Sequence[int]) -> bytes:
 
 
 def row_description(
-    names: Sequence[str], types: Sequence[TypeInfo], formats: Sequence[int], encoding: Encoding
+    names: Sequence[str],
+    types: Sequence[TypeInfo],
+    origins: Sequence[Origin],
+    formats: Sequence[int],
+    encoding: Encoding,
 ) -> bytes:
-    """Return a RowDescription, which does not say from which tables the columns come."""
+    """Return a RowDescription. `origins` is empty if no column comes from a table."""
     parts = [len(names).to_bytes(2)]
-    for name, info, code in zip(names, types, formats, strict=True):
+    for name, info, origin, code in zip(names, types, origins or [COMPUTED] * len(names), formats, strict=True):
         pg_type = pg_type_of(info)
-        parts += _string(name, encoding), _COLUMN.pack(0, 0, pg_type.oid, pg_type.length, type_modifier(info), code)
+        parts += _string(name, encoding), _COLUMN.pack(*origin, pg_type.oid, pg_type.length, type_modifier(info), code)
     return message(b"T", b"".join(parts))
 
 

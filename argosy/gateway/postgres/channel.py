@@ -34,6 +34,14 @@ class Channel:
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
+    def addresses(self) -> tuple[str, int, str, int] | None:
+        """Return the host and the port of the client and then of the server, or None if the client has left."""
+        try:
+            client, server = self._socket.getpeername(), self._socket.getsockname()
+        except OSError:
+            return None
+        return client[0], client[1], server[0], server[1]
+
     async def receive(self) -> bytes:
         """Return some input. Raises Disconnected."""
         while True:

@@ -9,6 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.binary import NULL_FIELD, Decoder, Encoder, binary_decoder, binary_encoder
 from argosy.sql.base.postgres.encodings import UTF8, decode_text, encode_text
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.system.origins import TypesWithOrigins
 from argosy.sql.postgres.copying import CopyOut
 from argosy.sql.postgres.session import PostgresSession
 
@@ -60,7 +61,7 @@ class Formats:
         self._session = session
         self._style: Any = None
         self._decoders: dict[tuple[Types, Codes], list[Decoder]] = {}
-        self._rows: dict[tuple[tuple[str, ...], Types, Codes], RowFormat] = {}
+        self._rows: dict[object, RowFormat] = {}
         self._cached_columns = 0
 
     def _drop_stale(self) -> None:
@@ -87,12 +88,14 @@ class Formats:
     def rows(self, names: tuple[str, ...], types: Types, codes: Codes) -> RowFormat:
         """Return the format of a result. Raises SqlError."""
         self._drop_stale()
-        found = self._rows.get((names, types, codes))
+        origins, modifiers = (types.origins, types.modifiers) if isinstance(types, TypesWithOrigins) else ((), ())
+        key = names, types, origins, modifiers, codes
+        found = self._rows.get(key)
         if found is None:
             expanded = expand_codes(codes, len(types), "columns")
             encode = _row_encoder(list(map(self._encoder, types, expanded)))
-            found = RowFormat(row_description(names, types, expanded, self.encoding), encode)
-            self._rows[names, types, codes] = found
+            found = RowFormat(row_description(names, types, origins, expanded, self.encoding), encode)
+            self._rows[key] = found
             self._cached_columns += len(types) + 1
         return found
 

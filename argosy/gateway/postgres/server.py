@@ -4,6 +4,7 @@ import hmac
 import os
 import socket
 from contextlib import closing, suppress
+from dataclasses import replace
 from typing import Final
 
 import trio
@@ -15,7 +16,7 @@ from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.connection import Connection, Shared
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
-from argosy.node.base.clock import Clock
+from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.runtime.sql_workspace import system_workspace
@@ -66,6 +67,7 @@ class _Server:
         self._certificate = None if tls_dir is None else ServerCertificate(tls_dir, [ALPN_PROTOCOL])
         self._workspace = system_workspace()
         self._workspace.clock = Clock().now
+        self._started_at = wall_time()
         self._engines: dict[int | None, PostgresEngine] = {}  # by user number, the most recently used last
         self._starting: dict[trio.CancelScope, None] = {}  # oldest first
         self._connections: dict[bytes, Connection] = {}  # by process id
@@ -124,7 +126,7 @@ class _Server:
             raise SqlError("53300", "sorry, too many clients already", hint=hint)
         pid = self._new_pid()
         engine = self._engine_of(client.user)
-        rights = self._rights_of(client.user)
+        rights = replace(self._rights_of(client.user), started_at=self._started_at, addresses=channel.addresses())
         session = PostgresSession(engine, client.name, client.database, int.from_bytes(pid), client.options, rights)
         connection = self._connections[pid] = Connection(self._shared, channel, client, session, pid + os.urandom(4))
         try:

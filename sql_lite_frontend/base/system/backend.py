@@ -4,6 +4,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from argosy.sql.base.postgres.text import Encoder
+from argosy.sql.base.postgres.text import text_encoder as default_text_encoder
+
 SERVER_VERSION = "17.0"  # Clients choose their catalog queries by this version.
 
 # A source of the rows of a system table. A row maps column names to values, and may leave out any column.
@@ -27,7 +30,11 @@ class Backend:
 
     `roles` returns all users of the cluster, and is called only if the user is an admin. `settings`, `prepared` and
     `cursors` return the rows of pg_settings, pg_prepared_statements and pg_cursors. A row of `settings` needs `name`,
-    `setting` and `reset_val`. The types in `prepared` are sequences of OIDs.
+    `setting` and `reset_val`. The types in `prepared` are sequences of OIDs. `text_encoder` writes the values of a type
+    under the session's settings.
+
+    `started_at` is the start of the gateway in seconds since the Unix epoch. `addresses` holds the host and the port of
+    the client, and then those of the server.
     """
 
     user: str = "argosy"
@@ -39,3 +46,6 @@ class Backend:
     settings: RowSource = tuple
     prepared: RowSource = tuple
     cursors: RowSource = tuple
+    text_encoder: Callable[[Any], Encoder] = default_text_encoder
+    started_at: float | None = None
+    addresses: tuple[str, int, str, int] | None = None

@@ -13,6 +13,15 @@ from argosy.sql.base.system.catalog_views import CATALOG_VIEWS
 from argosy.sql.base.system.standard_views import STANDARD_VIEWS
 
 PG_CATALOG, INFORMATION_SCHEMA, PUBLIC = "pg_catalog", "information_schema", "public"
+# The domains of information_schema, and the types that take their place.
+STANDARD_DOMAINS = dict(
+    sql_identifier="name",
+    character_data="varchar",
+    yes_or_no="varchar",
+    cardinal_number="int4",
+    time_stamp="timestamptz",
+)
+FIRST_OBJECT_OID = 1 << 17  # The OID of a user's table, view or sequence is this plus its id.
 
 
 class SystemColumn(NamedTuple):

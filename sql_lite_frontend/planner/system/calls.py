@@ -20,7 +20,8 @@ from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, cast_rul
 REGCLASS = named_type("regclass").info
 
 
-def _call(name: str, strict_count: int, environment: Environment, *values: Any) -> Any:
+def call_system_function(name: str, strict_count: int, environment: Environment, *values: Any) -> Any:
+    """Evaluate a call in the session. It is NULL if one of the first `strict_count` values is."""
     if environment.session is None:  # This is a default that an action or a schema change evaluates.
         raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
     return None if None in values[:strict_count] else environment.session("system_function", name, *values)
@@ -29,7 +30,7 @@ def _call(name: str, strict_count: int, environment: Environment, *values: Any) 
 def _define_functions() -> None:
     for overloads in system_signatures().values():
         for name, arguments, result, nullable, strict_count in overloads:
-            compute, strict = partial(_call, name, strict_count), strict_count >= len(arguments)
+            compute, strict = partial(call_system_function, name, strict_count), strict_count >= len(arguments)
             define(name, " ".join(arguments), result, compute, nullable=nullable, strict=strict, context="environment")
 
 
@@ -73,7 +74,7 @@ def _character_at(name: str, position: int) -> str | None:
 
 
 def _cast_elements(name: str, environment: Environment, values: Array) -> Array:
-    return values.map(partial(_call, name, 1, environment))
+    return values.map(partial(call_system_function, name, 1, environment))
 
 
 @cast_rule
@@ -90,7 +91,7 @@ def _to_alias_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) 
     is_number = (source.element or source) in OID_TYPES or (source.element or source).type is Type.INTEGER
     plain = named_type("oid" if is_number else "text")
     argument = bare(coerce(value, (plain.array if kind.element else plain).info, Mode.EXPLICIT, site))
-    function = partial(_cast_elements, name) if kind.element else partial(_call, name, 1)
+    function = partial(_cast_elements, name) if kind.element else partial(call_system_function, name, 1)
     return Operation(
         name,
         (site.environment(session=True), argument),

@@ -1,11 +1,16 @@
 """The system functions that return rows."""
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.system.names import KEYWORDS
-from argosy.sql.planner.sets.functions import define_set
+from argosy.sql.planner.postgres.registry import Arguments, Site
+from argosy.sql.planner.sets.functions import convert_to_signature, define_set, result_field, set_function
+from argosy.sql.planner.sets.nodes import SetCall
+from argosy.sql.planner.system.calls import call_system_function
 
 _CATEGORIES = {
     "R": "reserved",
@@ -29,7 +34,7 @@ def _no_rows(_: Any) -> Iterator[tuple[Any, ...]]:
 
 define_set("pg_get_keywords", [""], dict(word="text", catcode="char", catdesc="text"), _keywords)
 define_set("pg_options_to_table", ["text[]"], dict(option_name="text", option_value="text"), _options)
-# No table is partitioned, and no object has an access control list.
+# No table is partitioned.
 define_set("pg_partition_ancestors", ["regclass"], dict(relid="regclass"), _no_rows)
 define_set(
     "pg_partition_tree",
@@ -37,9 +42,11 @@ define_set(
     dict(relid="regclass", parentrelid="regclass", isleaf="bool", level="int4"),
     _no_rows,
 )
-define_set(
-    "aclexplode",
-    ["aclitem[]"],
-    dict(grantor="oid", grantee="oid", privilege_type="text", is_grantable="bool"),
-    _no_rows,
-)
+
+
+@set_function("aclexplode")
+def _explode_acl(args: Arguments, site: Site) -> SetCall:
+    columns = dict(grantor="oid", grantee="oid", privilege_type="text", is_grantable="bool")
+    fields = tuple(result_field(name, named_type(kind)) for name, kind in columns.items())
+    arguments = site.environment(session=True), *convert_to_signature(args, ["aclitem[]"], site)[0]
+    return SetCall(site.name, arguments, fields, partial(call_system_function, site.name, 1))

@@ -5,14 +5,13 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import TYPES_BY_OID
 from argosy.sql.base.system.named_oid import NamedOid
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.base.system.signatures import VISIBILITY_KINDS
 from argosy.sql.system import builtins, types
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.functions.lookup import to_alias
+from argosy.sql.system.functions.lookup import to_alias, type_name
 from argosy.sql.system.objects import Attribute, Relation
 from argosy.sql.system.printing import definitions
 from argosy.sql.system.printing.expressions import BOOL
@@ -42,7 +41,7 @@ def require_attribute(relation: Relation, name: str) -> Attribute:
 
 
 def _style(context: SystemContext, pretty: bool) -> Style:
-    return Style(pretty, context.qualifies_names)
+    return Style(pretty, context.qualifies_names, context.backend.text_encoder)
 
 
 def _expression(context: SystemContext, handle: str, _: int, pretty: bool = False) -> str | None:
@@ -162,7 +161,7 @@ _OF_MISSING_OBJECTS = (
 
 FUNCTIONS: dict[str, Callable[..., Any]] = {
     **dict.fromkeys(_OF_MISSING_OBJECTS, lambda *_: None),
-    "format_type": _pure(types.format_type),
+    "format_type": lambda context, oid, modifier: type_name(context, oid, modifier) or types.format_type(oid),
     "oidvectortypes": lambda _, oids: ", ".join(map(types.format_type, oids.items)),
     "pg_get_expr": _expression,
     "pg_get_constraintdef": _constraint,
@@ -177,7 +176,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "obj_description": _object_description,
     "col_description": lambda context, oid, number: _description(context, {0: oid, 1: PG_CLASS, 2: number}),
     "pg_table_is_visible": partial(_relation_property, lambda relation: relation.is_visible),
-    "pg_type_is_visible": _builtin_visibility(lambda: TYPES_BY_OID),
+    "pg_type_is_visible": lambda context, oid: True if type_name(context, oid) else None,
     "pg_function_is_visible": _builtin_visibility(builtins.functions),
     "pg_operator_is_visible": _builtin_visibility(builtins.operators),
     "pg_collation_is_visible": _builtin_visibility(builtins.COLLATIONS.values),

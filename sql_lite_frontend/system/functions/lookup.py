@@ -1,6 +1,7 @@
 """The casts from names and OIDs to the reg* types, and the to_reg* functions."""
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -9,7 +10,7 @@ from argosy.sql.base.postgres.numbers import OID_LIMIT
 from argosy.sql.base.postgres.types import TYPES_BY_OID
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.names import parse_name, quote_name, split_types
-from argosy.sql.base.system.relations import PG_CATALOG
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.planner.system.listing import Routine
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
@@ -36,9 +37,22 @@ def _relation_name(context: SystemContext, oid: int) -> str | None:
     return None if relation is None else relation.text(context.qualifies_names)
 
 
-def _type_oid(_: Any, text: str) -> int | None:
-    found = parse_type(text)
-    return None if found is None else found[0].oid
+def _type_oid(context: SystemContext, text: str) -> int | None:
+    if (found := parse_type(text)) is not None:
+        return found[0].oid
+    with suppress(SqlError):  # The name of a type can have brackets, which that of a table cannot.
+        schema, name = parse_name(text)
+        relation = context.objects.find(schema or PUBLIC, name)
+        return None if relation is None else relation.type_oid or None
+    return None
+
+
+def type_name(context: SystemContext, oid: int, modifier: int | None = None) -> str | None:
+    """Return the name of a built-in type or of a table's row type, or None if there is no such type."""
+    if oid in TYPES_BY_OID:
+        return format_type(oid, modifier)
+    relation = context.objects.row_types.get(oid)
+    return None if relation is None else relation.text(context.qualifies_names)
 
 
 def _listed(oids: Callable[[SystemContext], Mapping[str, int]], noun: str, state: str = "42704") -> AliasType:
@@ -80,7 +94,7 @@ def _routines(routines: Callable[[], Mapping[int, Routine]], noun: str, with_arg
 
 ALIAS_TYPES = {
     "regclass": AliasType(_relation_oid, _relation_name, "relation", "42P01"),
-    "regtype": AliasType(_type_oid, lambda _, oid: format_type(oid) if oid in TYPES_BY_OID else None, "type"),
+    "regtype": AliasType(_type_oid, type_name, "type"),
     "regnamespace": _listed(lambda _: NAMESPACES, "schema", "3F000"),
     "regrole": _listed(lambda context: {each.name: oid for oid, each in context.roles.items()}, "role"),
     "regcollation": _listed(lambda _: builtins.COLLATIONS, "collation"),
@@ -91,14 +105,14 @@ ALIAS_TYPES = {
 }
 
 
-def to_alias(type_name: str, context: SystemContext, value: str | int) -> NamedOid:
+def to_alias(alias: str, context: SystemContext, value: str | int) -> NamedOid:
     """Cast a name, an OID or the digits of an OID to a reg* type. Raises an error if no object has the name."""
-    kind = ALIAS_TYPES[type_name]
+    kind = ALIAS_TYPES[alias]
     if isinstance(value, str):
         if value.isascii() and value.isdigit() and len(value) <= len(str(OID_LIMIT)) and int(value) < OID_LIMIT:
             value = int(value)
         elif (oid := 0 if value == "-" else kind.find_oid(context, value)) is None:
-            shown = value if type_name not in ("regclass", "regnamespace", "regrole") else _unquoted(value)
+            shown = value if alias not in ("regclass", "regnamespace", "regrole") else _unquoted(value)
             raise SqlError(kind.state, f'{kind.noun} "{shown[:130]}" does not exist')
         else:
             value = oid

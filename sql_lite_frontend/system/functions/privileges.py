@@ -1,19 +1,19 @@
 """The has_*_privilege functions. A user's `read` or `write` role covers all tables, and there are no finer rights."""
 
+import re
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import TYPES_BY_OID
 from argosy.sql.base.system.backend import Role
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation, require_attribute
-from argosy.sql.system.functions.lookup import to_alias
+from argosy.sql.system.functions.lookup import to_alias, type_name
 from argosy.sql.system.objects import DATABASE_OID, NAMESPACES, OWNER_OID
 
 _NOBODY = Role(PUBLIC, 0, False, False, False)
@@ -34,6 +34,11 @@ _DEFAULT_ACLS = {
     "c": ("", ""), "r": ("", "arwdDxtm"), "s": ("", "rwU"), "d": ("Tc", "CTc"), "f": ("X", "X"), "l": ("U", "U"),
     "L": ("", "rw"), "n": ("", "UC"), "p": ("", "sA"), "t": ("", "C"), "F": ("", "U"), "S": ("", "U"), "T": ("U", "U"),
 }  # fmt: skip
+_CODES = dict(
+    a="INSERT", r="SELECT", w="UPDATE", d="DELETE", D="TRUNCATE", x="REFERENCES", t="TRIGGER", X="EXECUTE", U="USAGE",
+    C="CREATE", T="TEMPORARY", c="CONNECT", s="SET", A="ALTER SYSTEM", m="MAINTAIN",
+)  # fmt: skip
+_ACL_ITEM = re.compile(r"([^=]*+)=([A-Za-z*]*+)/(.+)")
 _GRANT_OPTION = " with grant option"
 
 
@@ -66,9 +71,10 @@ def _is_writable(context: SystemContext, kind: str, target: str | int) -> bool |
         if relation is not None and kind == "sequence" and relation.kind != "S":
             raise SqlError("42809", f'"{relation.name}" is not a sequence')
         return None if relation is None else relation.schema == PUBLIC
-    if kind in ("function", "type"):
-        alias, oids = ("regtype", TYPES_BY_OID) if kind == "type" else ("regprocedure", builtins.functions())
-        return False if to_alias(alias, context, target) in oids else None
+    if kind == "type":
+        return False if type_name(context, to_alias("regtype", context, target)) else None
+    if kind == "function":
+        return False if to_alias("regprocedure", context, target) in builtins.functions() else None
     oids_by_name = {
         "schema": NAMESPACES, "database": {context.backend.database: DATABASE_OID}, "language": builtins.LANGUAGES,
         "tablespace": builtins.TABLESPACES,
@@ -111,6 +117,17 @@ def _default_acl(context: SystemContext, code: str, owner_oid: int) -> Array:
     return Array(f"{grantee}={letters}/{owner}" for grantee, letters in grants if letters)
 
 
+def _explode_acl(context: SystemContext, acl: Array) -> list[tuple[int, int, str, bool]]:
+    """Return the grantor, the grantee, the privilege and the grant option of each privilege in a list."""
+    rows = []
+    for item in filter(None, acl.items):
+        if (match := _ACL_ITEM.fullmatch(item)) is None:
+            raise SqlError("22P02", f'invalid input syntax for type aclitem: "{item[:80]}"')
+        grantee, grantor = (int(to_alias("regrole", context, each or "-")) for each in (match[1], match[3]))
+        rows += [(grantor, grantee, name, f"{code}*" in match[2]) for code, name in _CODES.items() if code in match[2]]
+    return rows
+
+
 def _row_security_active(context: SystemContext, table: str | int) -> bool:
     find_relation(context, table)
     return False
@@ -120,6 +137,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     **{f"has_{kind}_privilege": partial(_has_privilege, kind) for kind in _PRIVILEGES},
     "has_column_privilege": _has_column_privilege,
     "acldefault": _default_acl,
+    "aclexplode": _explode_acl,
     "pg_has_role": _has_role,
     "row_security_active": _row_security_active,
 }

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from datetime import datetime
 from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 from typing import Any
@@ -10,7 +11,8 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import SERVER_VERSION
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
-from argosy.sql.base.values import INTEGER_MAX, to_text
+from argosy.sql.base.temporal import to_timestamptz
+from argosy.sql.base.values import INTEGER_MAX, micros_to_timestamp, to_text
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
@@ -95,6 +97,15 @@ def _last_value(context: SystemContext, oid: int) -> int | None:
     return context.last_value(sequence)
 
 
+def _start_time(context: SystemContext) -> datetime | None:
+    seconds = context.backend.started_at
+    return None if seconds is None else to_timestamptz(micros_to_timestamp(round(seconds * 1e6)))
+
+
+def _address(position: int, context: SystemContext) -> str | int | None:
+    return None if context.backend.addresses is None else context.backend.addresses[position]
+
+
 def _constant(value: Any) -> Callable[..., Any]:
     return lambda *_: value
 
@@ -111,6 +122,11 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "current_schema": _constant(PUBLIC),  # Objects are created there whatever the search path says.
     "current_schemas": _schemas,
     "pg_backend_pid": lambda context: context.backend.process_id,
+    "pg_postmaster_start_time": _start_time,
+    **{
+        f"inet_{name}": partial(_address, position)
+        for position, name in enumerate(("client_addr", "client_port", "server_addr", "server_port"))
+    },
     "pg_get_userbyid": _user_name,
     "pg_client_encoding": lambda context: context.setting("client_encoding"),
     "getdatabaseencoding": _constant(ENCODINGS[UTF8]),

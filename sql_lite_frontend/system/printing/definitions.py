@@ -64,7 +64,7 @@ def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) ->
         value = Decimal(text_encoder(column)(value)) if isinstance(value, float) else value
         value = int(value) if int(value.as_tuple().exponent) >= 0 and abs(value) < 1 << 63 else value
         return constant_text(value, number_oid(value))
-    return constant_text(value, number_oid(value) if type(value) is int else attribute.type_oid)
+    return constant_text(value, number_oid(value) if type(value) is int else attribute.type_oid, style=style)
 
 
 def check_text(constraint: Constraint, style: Style = PLAIN) -> str:

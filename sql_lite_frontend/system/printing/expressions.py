@@ -9,14 +9,26 @@ from datetime import UTC
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.text import text_decoder, text_encoder
+from argosy.sql.base.postgres.text import text_decoder
 from argosy.sql.base.postgres.types import type_of_oid
 from argosy.sql.base.system.names import parse_name, quote_name, quote_text
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
-from argosy.sql.system.printing.fragments import AND, ATOM, CALL, NOT, OR, QUANTIFIED, TEST, Fragment, Style, operand
+from argosy.sql.system.printing.fragments import (
+    AND,
+    ATOM,
+    CALL,
+    NOT,
+    OR,
+    PLAIN,
+    QUANTIFIED,
+    TEST,
+    Fragment,
+    Style,
+    operand,
+)
 from argosy.sql.system.types import OIDS, array_oid, element_oid, format_type, type_key
 
 BOOL, TEXT, VARCHAR, BPCHAR, REGCLASS = (OIDS[each] for each in ("bool", "text", "varchar", "bpchar", "regclass"))
@@ -39,14 +51,14 @@ class UnprintableError(Exception):
     """The signal that an expression has a part for which there is no rule."""
 
 
-def constant_text(value: Any, type_oid: int, modifier: int = -1) -> str:
+def constant_text(value: Any, type_oid: int, modifier: int = -1, style: Style = PLAIN) -> str:
     """Return a typed constant. It needs no cast if its spelling alone gives it this type."""
     name = format_type(type_oid, modifier)
     if value is None:
         return f"NULL::{name}"
     if type_oid == BOOL:
         return "true" if value else "false"
-    text = text_encoder(type_of_oid(type_oid), UTC)(value)
+    text = style.encoder(type_of_oid(type_oid))(value)
     is_bare = text[:1].isdigit() and (type_oid == INT4 or (type_oid == NUMERIC and "." in text and modifier < 0))
     return text if is_bare else f"{quote_text(text)}::{name}"
 
@@ -68,7 +80,7 @@ class ExpressionPrinter:
     def __init__(self, binder: Binder, source: str, style: Style) -> None:
         self._binder = binder
         self._source = source
-        self._pretty, self._qualified = style
+        self._style, self._pretty = style, style.pretty
 
     def print(self, node: Any, target_oid: int = TEXT) -> Fragment:
         """Print a whole expression. An untyped literal gets the type `target_oid`."""
@@ -84,7 +96,7 @@ class ExpressionPrinter:
             case ast.Constant(value, sql_type):
                 is_number = sql_type in (Type.INTEGER, Type.NUMERIC, Type.EXACT_REAL)
                 oid = number_oid(value) if is_number else type_key(TypeInfo(sql_type))[0]
-                return Fragment(constant_text(value, oid), ATOM, oid)
+                return Fragment(constant_text(value, oid, style=self._style), ATOM, oid)
             case ast.Column(_, name):
                 is_keyword = name in KEYWORDS and self._binder.scope.try_resolve(node) is None
                 return Fragment(name.upper() if is_keyword else quote_name(name), ATOM, self._type_of(node))
@@ -115,9 +127,9 @@ class ExpressionPrinter:
         if value.text == "NULL":
             return Fragment(constant_text(None, type_oid, modifier), ATOM, type_oid)
         if value.literal is not None and type_oid == REGCLASS:
-            return Fragment(relation_literal(*parse_name(value.literal), self._qualified), ATOM, type_oid)
+            return Fragment(relation_literal(*parse_name(value.literal), self._style.qualified), ATOM, type_oid)
         if value.literal is not None:
-            return Fragment(_literal_text(value.literal, type_oid, modifier), ATOM, type_oid)
+            return Fragment(_literal_text(value.literal, type_oid, modifier, self._style), ATOM, type_oid)
         if value.type_oid == type_oid and modifier < 0:
             return value
         inner = operand(value, CALL, True) if self._pretty else f"({value.text})"
@@ -264,13 +276,13 @@ class ExpressionPrinter:
         return Fragment(f"\nCASE{body}\nEND", ATOM, common)
 
 
-def _literal_text(text: str, type_oid: int, modifier: int) -> str:
+def _literal_text(text: str, type_oid: int, modifier: int, style: Style) -> str:
     """Return a quoted literal as a constant of a type, in the standard spelling of its value."""
     written = f"{quote_text(text)}::{format_type(type_oid, modifier)}"
     if format_type(type_oid, -1).startswith("reg") or type_oid == BPCHAR:
         return written
     try:
-        return constant_text(text_decoder(type_of_oid(type_oid), UTC)(text), type_oid, modifier)
+        return constant_text(text_decoder(type_of_oid(type_oid), UTC)(text), type_oid, modifier, style)
     except SqlError:
         return written
 

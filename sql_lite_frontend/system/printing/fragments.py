@@ -3,7 +3,10 @@
 The plain form has parentheses around every operator. The pretty form has them only where the parent asks for them.
 """
 
-from typing import NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from argosy.sql.base.postgres.text import Encoder, text_encoder
 
 # The kinds of fragments besides operators, whose kind is their symbol.
 ATOM, CALL, TEST, QUANTIFIED, AND, OR, NOT = "atom", "call", "test", "quantified", "AND", "OR", "NOT"
@@ -11,10 +14,11 @@ _PRIORITIES = {"+": 1, "-": 1, "*": 2, "/": 2, "%": 2}
 
 
 class Style(NamedTuple):
-    """The choice of the pretty form, and of names with the schema `public`."""
+    """The choice of the pretty form, of names with the schema `public`, and of the format of constants."""
 
     pretty: bool = False
     qualified: bool = False
+    encoder: Callable[[Any], Encoder] = text_encoder
 
 
 PLAIN = Style()

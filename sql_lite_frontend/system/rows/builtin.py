@@ -1,6 +1,7 @@
 """The tables of pg_catalog that describe the engine: its types, functions, operators and access methods."""
 
 from collections.abc import Iterator
+from functools import cache
 
 from argosy.sql.base.arrays import vector
 from argosy.sql.base.postgres.types import PG_TYPES
@@ -22,10 +23,21 @@ def _function(name: str) -> NamedOid:
 
 
 @rows_of("pg_type")
-def _types(_: SystemContext) -> Iterator[Row]:
-    for each in PG_TYPES:
-        names = ("typinput", "typoutput", "typreceive", "typsend")
+def _types(context: SystemContext) -> Iterator[Row]:
+    yield from _builtin_types()
+    record = next(each for each in _builtin_types() if each["typname"] == "record")
+    for oid, relation in context.objects.row_types.items():
         yield dict(
+            record, oid=oid, typname=relation.name, typnamespace=NAMESPACES[relation.schema], typtype="c",
+            typcategory="C", typrelid=relation.oid, typarray=0,
+        )  # fmt: skip
+
+
+@cache
+def _builtin_types() -> list[Row]:
+    names = ("typinput", "typoutput", "typreceive", "typsend")
+    return [
+        dict(
             zip(names, map(_function, builtins.type_functions(each)), strict=True),
             oid=each.oid, typname=each.name, typnamespace=NAMESPACE, typowner=OWNER_OID, typlen=each.length,
             typbyval=each.by_value, typtype=each.kind, typcategory=each.category, typispreferred=each.preferred,
@@ -33,7 +45,9 @@ def _types(_: SystemContext) -> Iterator[Row]:
             typsubscript=_function("array_subscript_handler") if each.element else named_oid(0, None),
             typelem=each.element.oid if each.element else 0, typarray=each.array_oid, typalign=each.alignment,
             typstorage=each.storage, typtypmod=-1, typcollation=each.collation,
-        )  # fmt: skip
+        )
+        for each in PG_TYPES
+    ]  # fmt: skip
 
 
 @rows_of("pg_proc")

@@ -61,6 +61,7 @@ def _classes(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.relations.values():
         yield dict(
             oid=each.oid, relname=each.name, relnamespace=NAMESPACES[each.schema], relowner=OWNER_OID,
+            reltype=each.type_oid,
             relam={"r": HEAP_OID, "i": BTREE_OID}.get(each.kind, 0), relfilenode=each.oid * (each.kind != "v"),
             reltuples=-1.0, relhasindex=bool(each.indexes), relpersistence="p", relkind=each.kind,
             relnatts=len(each.attributes), relchecks=sum(constraint.kind == "c" for constraint in each.constraints),

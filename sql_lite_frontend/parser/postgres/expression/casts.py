@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import resolve_postgres_type
+from argosy.sql.base.system.relations import INFORMATION_SCHEMA, STANDARD_DOMAINS
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import POSTGRES, SCHEMAS, Node, rule, strings, unsupported
@@ -35,7 +36,10 @@ def column_type(translator: "Translator", fields: Node) -> ColumnType:
         if "ival" not in each.get("A_Const", ()):
             raise unsupported("a type modifier that is not an integer", location)
         modifiers.append(each["A_Const"]["ival"].get("ival", 0))
-    return resolve_postgres_type(unqualified(fields["names"], location), modifiers, "arrayBounds" in fields, location)
+    name = unqualified(fields["names"], location)
+    if INFORMATION_SCHEMA in strings(fields["names"]):
+        name = STANDARD_DOMAINS.get(name, name)
+    return resolve_postgres_type(name, modifiers, "arrayBounds" in fields, location)
 
 
 def _type_cast(translator: "Translator", fields: Node) -> Any:

@@ -25,6 +25,8 @@ VALUES = [
     ("pg_table_is_visible('information_schema.tables'::regclass), pg_table_is_visible(1)", "f|None"),
     ("has_schema_privilege('public', 'create'), has_table_privilege(1, 'select')", "t|None"),
     ("('_a'::name)[0], acldefault('n', 10)", "_|{argosy=UC/argosy}"),
+    ("ARRAY(SELECT (aclexplode(nspacl)).grantee FROM pg_namespace)", "{6171,6171,0}"),
+    ("pg_typeof('a'::information_schema.sql_identifier), inet_server_port()", "name|None"),
     ("version() ~ '^PostgreSQL 17[.]', pg_get_viewdef(1), pg_get_indexdef(1)", "t|None|None"),
 ]
 ERRORS = [
@@ -42,7 +44,7 @@ ERRORS = [
 
 
 def test_each_signature_has_a_function():
-    assert set(FUNCTIONS) == set(system_signatures())
+    assert set(FUNCTIONS) == {*system_signatures(), "aclexplode"}
 
 
 @pytest.mark.parametrize(("expressions", "expected"), VALUES)

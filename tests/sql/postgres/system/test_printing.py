@@ -84,6 +84,11 @@ def test_a_default_follows_changes_of_its_column(pg, run):
     assert pg.value(query) is None
 
 
+def test_constants_follow_the_style_of_the_session(pg):
+    pg("CREATE TABLE t (i interval DEFAULT '1 day'); SET intervalstyle = iso_8601")
+    assert pg.value("SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef") == "'P1D'::interval"
+
+
 def test_constraints_and_indexes(pg):
     pg("CREATE TABLE p (a int, b int, UNIQUE (a, b)); CREATE TABLE t (a int, b int, v varchar(9))")
     key = "FOREIGN KEY (b, a) REFERENCES p(a, b) MATCH FULL ON UPDATE SET NULL ON DELETE CASCADE DEFERRABLE NOT VALID"

@@ -203,6 +203,30 @@ def test_a_sequence_is_a_table_of_one_row(pg):
     assert pg.error("DELETE FROM s").state == "42809"
 
 
+def test_a_table_has_a_row_type(pg):
+    pg('CREATE TABLE "T" (n int)')
+    assert pg.text(
+        "SELECT typtype, typrelid::regclass, format_type(t.oid, NULL), t.oid = '\"T\"'::regtype"
+        " FROM pg_class JOIN pg_type t ON t.oid = reltype"
+    ) == [("c", '"T"', '"T"', "t")]
+
+
+@pytest.mark.parametrize(
+    ("statement", "numbers"),
+    [
+        ("SELECT b, a, a + 1, 1 FROM t", [2, 1, 0, 0]),
+        ("SELECT * FROM (SELECT b, count(*) FROM t GROUP BY b ORDER BY 2) s", [2, 0]),
+        ("SELECT t.a, u.a, u.b FROM t LEFT JOIN t u ON false", [1, 0, 2]),
+        ("SELECT a FROM t UNION SELECT a FROM t", [0]),
+        ("UPDATE t SET a = 1 RETURNING b, -a", [2, 0]),
+    ],
+)
+def test_a_result_names_the_columns_that_it_passes_on(pg, statement, numbers):
+    pg("CREATE TABLE t (a int NOT NULL, b char(2))")
+    oid = pg.value("SELECT 't'::regclass::oid")
+    assert pg.prepare("", statement).column_types.origins == tuple((each and oid, each) for each in numbers)
+
+
 def test_only_an_admin_sees_other_users(pg):
     pg("CREATE TABLE t (n int)")
     roles = [Role("root", 1, True, True, True), Role("ann", 2, False, True, False)]

@@ -1,0 +1,66 @@
+"""The table columns from which the columns of a result come. Drivers look them up in the catalog by these numbers."""
+
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.postgres.types import type_modifier
+from argosy.sql.base.system.relations import FIRST_OBJECT_OID
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.builder import Executable, compile_plan
+from argosy.sql.expression.nodes import Expression, Field, Operation
+from argosy.sql.planner import plan
+from argosy.sql.storage.descriptors import Table
+
+Origin = tuple[int, int]  # a table's OID and a column's number
+COMPUTED = (0, 0)
+Sources = dict[Field, tuple[Table, int]]
+
+
+class TypesWithOrigins(tuple[TypeInfo, ...]):
+    """The types of a result's columns, with the origin of each. Equal types can still differ in their `modifiers`."""
+
+    origins: tuple[Origin, ...]
+    modifiers: tuple[int, ...]
+
+
+def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
+    """Compile a plan for a PostgreSQL session, whose `column_types` are then `TypesWithOrigins`."""
+    compiled, root = compile_plan(prepared), prepared.root
+    if not compiled.column_types:
+        return compiled
+    if prepared.is_write:
+        own = (each for each in root.returning.fields if each not in root.returning.others)
+        outputs, sources = root.returning.expressions, {each: (root.table, each.position) for each in own}
+    else:
+        outputs, sources = root.fields, _sources(root)
+    types = TypesWithOrigins(compiled.column_types)
+    types.origins = tuple(_origin(each, sources) for each in outputs)
+    types.modifiers = tuple(map(type_modifier, types))
+    return replace(compiled, column_types=types)
+
+
+def _sources(root: Any) -> Sources:
+    """Return the column of each field in a plan that only passes one on."""
+    sources: Sources = {}
+    for node in reversed(list(plan.walk(root))):
+        if isinstance(node, plan.Scan):
+            sources |= {each: (node.table, each.position) for each in node.fields}
+        elif isinstance(node, plan.Project | plan.GroupBy):
+            inputs = node.expressions if isinstance(node, plan.Project) else node.keys
+            pairs = zip(node.fields, map(_unpadded, inputs), strict=False)
+            sources |= {field: sources[each] for field, each in pairs if isinstance(each, Field) and each in sources}
+    return sources
+
+
+def _unpadded(value: Expression) -> Expression:
+    return value.arguments[0] if isinstance(value, Operation) and value.name.startswith("pad_") else value
+
+
+def _origin(output: Expression, sources: Sources) -> Origin:
+    field = _unpadded(output)
+    if not isinstance(field, Field) or field not in sources:
+        return COMPUTED
+    table, position = sources[field]
+    # A driver would take a NOT NULL column at its word, although an outer join pads it.
+    is_padded = output.nullable and table.columns[position].not_null
+    return COMPUTED if is_padded else (FIRST_OBJECT_OID + table.id, position + 1)

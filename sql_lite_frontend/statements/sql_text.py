@@ -7,6 +7,7 @@ and CHECK conditions have no escape syntax and are written as they are stored.
 import re
 from dataclasses import replace
 from decimal import Decimal
+from math import isfinite
 from typing import Any
 
 from argosy.sql.base.arrays import Array, element_declared
@@ -28,6 +29,8 @@ def format_literal(value: Any) -> str:
         return "NULL"
     if isinstance(value, tuple):  # A value of type ANY.
         return format_literal(value[1])
+    if isinstance(value, float) and not isfinite(value):
+        return f"non_finite('{value}')"
     if isinstance(value, Array):
         return _text_literal(to_text(value))
     match sql_type := Type.TIMESTAMPTZ if getattr(value, "tzinfo", None) else SQL_TYPES[type(value)]:

@@ -134,6 +134,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/base/clock.py",
         "sql_lite_frontend/base/*",
         "sql_lite_frontend/functions/*",
+        "sql_lite_frontend/planner/binding/site.py",
+        "sql_lite_frontend/planner/postgres/*",
         "sql_lite_frontend/executor/spill/codec.py",
         "sql_lite_frontend/storage/key_encoding.py",
         "argosy/dbapi/types.py",

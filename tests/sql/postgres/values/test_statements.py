@@ -6,6 +6,7 @@ import pytest
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import pg_type_of, type_modifier
+from argosy.sql.statements.sql_text import format_literal
 
 PARAMETERS = {
     "SELECT $1": "text",
@@ -93,6 +94,18 @@ def test_the_other_dialect_reads_and_writes_the_same_columns(sample, run):
         with pytest.raises(SqlError) as caught:
             run(text)
         assert caught.value.state == state, text
+
+
+def test_a_dump_restores_nan_and_infinity(sample, run):
+    before = sample.text("SELECT r, d FROM t ORDER BY id")
+    for key, single, double in run("SELECT id, r, d FROM t"):
+        run(f"UPDATE t SET r = {format_literal(single)}, d = {format_literal(double)} WHERE id = {key}")
+    assert sample.text("SELECT r, d FROM t ORDER BY id") == before
+
+
+def test_a_hash_can_be_chosen_by_name(pg):
+    assert pg("SELECT digest('a', 'SHA256') = sha256('a'), length(digest('a'::bytea, 'sha1'))") == [(True, 20)]
+    assert pg.error("SELECT digest('a', 'crc')").state == "22023"
 
 
 def test_columns_of_the_other_dialect_have_the_widest_types(pg, run):

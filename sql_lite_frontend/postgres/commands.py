@@ -11,12 +11,14 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import pg_type_of
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
 from argosy.sql.parser.postgres.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
+from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import in_failed_transaction
 from argosy.sql.postgres.inlined import Inlined, plan_template
 from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
@@ -48,9 +50,11 @@ _SAVEPOINT_COMMANDS = {
 class Commands:
     """The statements of one session. Each handler gets the portal and the statement, and returns its rows, if any."""
 
-    def __init__(self, transactions: Transactions, state: PostgresState, objects: NamedObjects) -> None:
+    def __init__(
+        self, engine: PostgresEngine, transactions: Transactions, state: PostgresState, objects: NamedObjects
+    ) -> None:
         self._transactions, self._state, self._objects = transactions, state, objects
-        self._engine = transactions.engine
+        self._engine = engine
         self._is_alone = False  # whether the statement that is starting is its whole transaction
 
     def check_allowed(self, statement: Any) -> None:
@@ -259,7 +263,7 @@ class Commands:
                 text, ast.Select(tuple(casts), None, dialect=Dialect.POSTGRES), portal.prepared.parameter_types
             )
             result = yield from self._transactions.run(query, portal.values)
-            (values,) = result.next_nowait() or ()
+            (values,) = result.next_nowait() or Rows()
         portal.command = prepared.tag
         try:
             return (yield from self._run_in_engine(portal, prepared, values))

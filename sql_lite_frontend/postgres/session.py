@@ -63,7 +63,7 @@ class PostgresSession:
             text_encoder=self.text_encoder,
         )
         self._transactions = Transactions(engine, state)
-        self._commands = Commands(self._transactions, state, self._objects)
+        self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices = state.notices
         self._start: Start | None = None
         self._reported: dict[str, str] = {}

@@ -215,7 +215,7 @@ class Transactions(Session):
         finally:
             self.rollback()
 
-    def _commit_writes(self, state: TransactionState) -> Coro[object]:
+    def _commit_writes(self, state: TransactionState) -> Coro[None]:
         transaction = state.transaction
         try:
             if loading := as_loading(transaction):
@@ -229,7 +229,7 @@ class Transactions(Session):
             raise
         self.interruption = self._reported = None
         self._settings.commit_settings(state)
-        return (yield from self._leave_queues())
+        yield from self._leave_queues()
 
     def _begin_commit(self, transaction: KvTransaction) -> Coro[None]:
         if self._locks.holds and transaction.has_writes:

@@ -136,12 +136,23 @@ class Counters:
         self._database = database
         self._blocks: dict[bytes, _Block] = {}
         self._reservations: dict[bytes, int] = {}
+        self._past_stored: dict[bytes, None] = {}
         self.reserved_ts = 0  # No reservation of this engine has committed above this timestamp.
 
     @property
     def has_unused(self) -> bool:
         """Whether `give_back` has anything to do."""
         return any(each.values for each in list(self._blocks.values()))
+
+    def is_past_stored(self, key: bytes) -> bool:
+        """Return whether `note_past_stored` was called for a counter's key."""
+        return key in self._past_stored
+
+    def note_past_stored(self, key: bytes) -> None:
+        """Remember that this engine's values from a counter of hidden row ids are above all ids from elsewhere."""
+        self._past_stored[key] = None
+        if len(self._past_stored) > BLOCKS_MAX:
+            del self._past_stored[next(iter(self._past_stored))]
 
     def take(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Return 1 to `count` values that no one else gets. Raises 2200H, Aborted or Unavailable.

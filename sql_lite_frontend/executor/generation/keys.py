@@ -11,6 +11,7 @@ from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
 from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
 from argosy.sql.storage.key_encoding import decode_integer, encode_integer, prefix_end
+from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 
 # In a batch that alternates more often between given and omitted keys, all generated keys follow the highest given one.
@@ -59,7 +60,9 @@ class KeyGenerator:
         if None not in cells:
             self._highest_given = max(self._highest_given, max(cells, default=0))
             return rows
-        if self._generated.is_row_key:
+        if self._generated.is_row_key and self._table.has_hidden_key and not as_loading(self._state.transaction):
+            cells = [*(yield from self._hidden_keys(len(cells), written))]
+        elif self._generated.is_row_key:
             cells = yield from self._fill_keys(cells, written)
         else:
             values = iter((yield from self._next_values(cells.count(None))))
@@ -82,6 +85,26 @@ class KeyGenerator:
             values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))
         session.current_values[sequence.counter_id] = session.last_value = values[-1]
         return values
+
+    def _hidden_keys(self, count: int, written: Container[bytes]) -> Coro[list[int]]:
+        """Return hidden row ids. Only a rewrite of the table stores ids that its counter did not give.
+
+        Once this engine's values are above the last stored id, they stay clear of those, and no scan is needed.
+        """
+        transaction, counters, prefix = self._state.transaction, self._state.session.counters, self._table.prefix
+        counter_key = row_counter(self._table, 0).key
+        if counters.is_past_stored(counter_key):
+            return (yield from self._free_keys(count, 0, set(), written))
+        if self._highest_stored is None:
+            self._highest_stored = yield from last_key(self._table, transaction)
+        keys = yield from self._free_keys(count, self._highest_stored, set(), written)
+        # The transaction's own deletes could hide the last id, and be rolled back.
+        own_write = transaction.first_write(
+            transaction.range_bound(prefix), transaction.range_bound(prefix_end(prefix))
+        )
+        if keys[-1] > self._highest_stored and own_write is None:
+            counters.note_past_stored(counter_key)
+        return keys
 
     def _fill_keys(self, cells: list[int | None], written: Container[bytes]) -> Coro[list[int | None]]:
         """Give each omitted key a value above the keys before it, as SQLite does."""

@@ -107,3 +107,12 @@ def test_portals_are_bounded(pg):
         pg.session.bind(f"p{number}", prepared, ())
     with pytest.raises(SqlError, match="54000"):
         pg.session.bind("last", prepared, ())
+
+
+def test_insert_into_a_table_without_a_key_soon_stops_scanning_for_its_last_row(pg, monkeypatch):
+    pg("CREATE TABLE h (n integer); INSERT INTO h VALUES (1), (2), (3)")
+    pg("ALTER TABLE h ALTER n TYPE text USING n::text")  # The new storage has rows, but its counter starts again.
+    pg("BEGIN; DELETE FROM h WHERE n > '0'; INSERT INTO h VALUES ('undone'); ROLLBACK")
+    pg("INSERT INTO h VALUES ('4')")
+    monkeypatch.setattr("argosy.sql.executor.generation.keys.last_key", None)
+    assert pg("INSERT INTO h VALUES ('5'), ('6'); TABLE h") == [(str(each),) for each in range(1, 7)]

@@ -18,7 +18,8 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.encodings import decode_text, find_encoding
 from argosy.sql.postgres.copying import CopyIn
-from argosy.sql.postgres.session import Portal, PostgresSession
+from argosy.sql.postgres.portals import Portal
+from argosy.sql.postgres.session import PostgresSession
 
 OUTPUT_BYTES: Final = 64 << 10  # More answers than this are sent, after which a conflict is reported.
 REPLAY_BYTES_MAX: Final = 4 << 20  # the messages of a transaction that are kept for a retry

@@ -55,7 +55,7 @@ class PostgresCalls:
         """Return the result of a function, or NotImplemented if it is not one of these."""
         match name, arguments:
             case "set_config", (setting, value, local):
-                return self._session.set_config(setting, value, local, state)
+                return self._session.set_config(setting or "", value, bool(local), state)
             case "current_setting", (setting, *missing_ok):
                 return self._session.current_setting(setting, any(missing_ok), state)
             case "pg_sleep" | "pg_sleep_for", (time,):

@@ -24,9 +24,9 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
+from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
 from argosy.txn.protocol.errors import Unavailable
 
-CONNECTIONS_MAX: Final = 500  # clients that have logged in
 STARTING_MAX: Final = 1_000  # Beyond so many other connections, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
 ACCESS_CHECK_SECONDS: Final = 1.0

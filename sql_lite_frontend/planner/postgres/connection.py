@@ -1,4 +1,4 @@
-"""The functions that sleep or take advisory locks. A connection executes them (sql_lite_frontend/postgres/calls.py)."""
+"""The functions that a connection executes (sql_lite_frontend/postgres/calls.py): sleeps, locks and `set_config`."""
 
 from functools import partial
 from typing import Any
@@ -30,9 +30,19 @@ def _call(name: str, environment: Environment, *arguments: Any) -> Any:
 
 for _name, _arguments, _result in _SIGNATURES:
     define(_name, _arguments, _result, partial(_call, _name), volatile=True, context="environment")
+# It is not strict, because a NULL value resets the setting.
+define(
+    "set_config",
+    "text text bool",
+    "text",
+    partial(_call, "set_config"),
+    strict=False,
+    volatile=True,
+    context="environment",
+)
 
 
-@form(*dict.fromkeys(name for name, _, _ in _SIGNATURES))
+@form("set_config", *dict.fromkeys(name for name, _, _ in _SIGNATURES))
 def _request_session(_: Arguments, site: Site) -> None:
     site.environment(session=True)
 

@@ -11,6 +11,7 @@ from argosy.sql.base.postgres.encodings import find_encoding
 from argosy.sql.base.settings import BOOLEANS, SETTINGS, checked_value
 from argosy.sql.base.system.backend import SERVER_VERSION
 
+CONNECTIONS_MAX = 500  # per gateway, counting the clients that have logged in
 VALUE_CHARS_MAX = 16_384
 NAME_CHARS_MAX = 127
 APPLICATION_NAME_CHARS_MAX = 63
@@ -43,6 +44,7 @@ READ_ONLY = {
     "is_superuser": "off",
     "lc_collate": "C",
     "lc_ctype": "C",
+    "max_connections": str(CONNECTIONS_MAX),
     "max_function_args": "100",
     "max_identifier_length": "63",
     "max_index_keys": "32",

@@ -91,3 +91,8 @@ def test_client_min_messages_hides_notices(pg):
 def test_custom_settings_are_bounded(pg):
     query = f"SELECT set_config('a.n' || g::text, '', false) FROM generate_series(0, {CUSTOM_SETTINGS_MAX}) g"
     assert pg.error(query).state == "54000"
+
+
+def test_null_resets_a_setting(pg):
+    pg("SET a.tenant = '7'")
+    assert (pg.value("SELECT set_config('a.tenant', NULL, false)"), pg.value("SHOW a.tenant")) == ("", "")

@@ -124,7 +124,7 @@ def _system_relations() -> tuple[Relation, ...]:
 class CatalogObjects:
     """All relations and constraints by OID, in the order of creation. `defaults` has the columns with an expression."""
 
-    def __init__(self, tables: Iterable[Table], views: Iterable[View], sequences: Iterable[Sequence]) -> None:
+    def __init__(self, sources: Iterable[Table | View | Sequence]) -> None:
         self.relations = {each.oid: each for each in _system_relations()}
         self.constraints: dict[int, Constraint] = {}
         self.defaults: dict[int, tuple[Relation, Attribute]] = {}
@@ -132,7 +132,6 @@ class CatalogObjects:
         self.row_types: dict[int, Relation] = {}
         self.by_name = {(each.schema, each.name): each for each in self.relations.values()}
         self._member_oids: set[int] = set()
-        sources: list[Table | View | Sequence] = [*tables, *views, *sequences]
         created = [self._add_object(each) for each in sorted(sources, key=lambda each: each.id)]
         self.tables = [each for each in created if each.kind == "r"]
         self.views = [each for each in created if each.kind == "v"]

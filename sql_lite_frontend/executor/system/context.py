@@ -1,16 +1,17 @@
 """The reads from the database that system tables and functions need. They run in the statement's transaction."""
 
 from collections.abc import Callable, Iterable
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, NoReturn
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.storage.catalog import Schema, all_sequences, all_tables, all_views
+from argosy.sql.storage.catalog import Schema, Sequence, Table, View
 from argosy.sql.storage.counters import sequence_counter
-from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
+from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
 from argosy.sql.system.context import CatalogCache, Size, SystemContext, TableRows
 from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import CatalogObjects, Relation
@@ -18,7 +19,20 @@ from argosy.sql.system.rows.tables import table_rows
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
+DESCRIPTORS_KEPT = 4_096
+ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning so many rows.
+_DECODERS: dict[bytes, Callable[[bytes], Table | View | Sequence]] = {
+    TABLES_PREFIX: decode_table,
+    VIEWS_PREFIX: partial(decode_descriptor, View),
+    SEQUENCES_PREFIX: partial(decode_descriptor, Sequence),
+}
 Wait = Callable[[Callable[[], Coro[object]]], NoReturn]
+
+
+@lru_cache(DESCRIPTORS_KEPT)
+def _decode(prefix: bytes, stored: bytes) -> Table | View | Sequence:
+    """Decode a descriptor. A migration reads the catalog after each change, and nearly all of it is as before."""
+    return _DECODERS[prefix](stored)
 
 
 class StatementContext(SystemContext):
@@ -71,10 +85,12 @@ class StatementContext(SystemContext):
         return [relation] if self._restarts <= SINGLE_READS else all_of_kind
 
     def _read_catalog(self) -> Coro[None]:
-        transaction = self._state.transaction
-        tables, views = (yield from all_tables(transaction)), (yield from all_views(transaction))
-        objects = CatalogObjects(tables, views, (yield from all_sequences(transaction)))
-        self._schema.system_catalog = CatalogCache(objects)
+        descriptors = []
+        for prefix in _DECODERS:
+            for _, stored in (yield from self._state.transaction.scan(prefix, prefix_end(prefix))):
+                descriptors.append(_decode(prefix, stored))
+                yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
+        self._schema.system_catalog = CatalogCache(CatalogObjects(descriptors))
 
     def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
         estimates = self._state.table_sizes

@@ -171,6 +171,7 @@ class CatalogObjects:
         return relation
 
     def _add_object(self, source: Table | View | Sequence) -> Relation:
+        columns: tuple[Column, ...]
         if isinstance(source, Sequence):
             kind, columns = "S", SEQUENCE_COLUMNS
         else:

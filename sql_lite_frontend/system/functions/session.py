@@ -69,9 +69,10 @@ def _tablespace_size(context: SystemContext, tablespace: str | int) -> int:
 
 def _size_pretty(_: SystemContext, size: int | Decimal) -> str:
     """Write a size in the first unit in which it is below 10,240 after rounding."""
-    if abs(size) < 10 << 10:
+    magnitude = abs(int(size))
+    if magnitude < 10 << 10:
         return f"{to_text(size)} bytes"
-    halves = int(abs(size)) >> 9
+    halves = magnitude >> 9
     for unit in UNITS[1:]:
         if halves < (20 << 10) - 1 or unit == UNITS[-1]:
             break

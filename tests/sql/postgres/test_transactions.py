@@ -113,11 +113,10 @@ def run_until(coroutine, should_stop):
     value = None
     try:
         while True:
-            instruction = coroutine.send(value)
-            if should_stop():
+            value = yield coroutine.send(value)
+            if should_stop():  # The request has taken effect, but the coroutine does not get its reply.
                 coroutine.close()
                 return True
-            value = yield instruction
     except StopIteration:
         return False
 

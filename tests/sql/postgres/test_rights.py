@@ -1,0 +1,21 @@
+"""Statements of PostgreSQL sessions run with their user's rights."""
+
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.txn.access.acting import act_as
+from tests.sql.support.postgres_client import PostgresClient
+from tests.txn.access.test_cluster import cluster  # noqa: F401
+
+
+def test_roles_limit_queries_writes_and_advisory_locks(cluster):  # noqa: F811
+    def connect(user):
+        database = cluster.database
+        return PostgresClient(PostgresEngine(database.router), lambda each: database.runner.run(act_as(user, each)))
+
+    writer, reader, nobody = map(connect, ("sql_writer", "sql_reader", "nobody"))
+    writer("SELECT pg_advisory_lock(1)")
+    writer("CREATE TABLE t (k serial); INSERT INTO t DEFAULT VALUES")
+    assert (writer.value("SELECT pg_advisory_unlock(1)"), reader("TABLE t")) == (True, [(1,)])
+    for text in ("DELETE FROM t", "SELECT 1; DELETE FROM t", "SELECT nextval('t_k_seq')", "SELECT pg_advisory_lock(1)"):
+        assert reader.error(text).state == "42501", text
+    for text in ("TABLE t", "PREPARE p AS TABLE t", "SELECT relname FROM pg_class", "COPY t TO STDOUT"):
+        assert nobody.error(text).state == "42501", text

@@ -7,6 +7,7 @@ application would and therefore needs more CPU. Both verify every reply.
 - `admin`: admin requests to a cluster.
 - `cpu_cap`: a fixed CPU share for each server.
 - `etcd`: an etcd cluster as a baseline, loaded by h2load.
+- `postgres`: a temporary PostgreSQL server as a baseline.
 - `processes`: CPU and memory accounting from /proc, free ports and cleanup.
 - `runner`: closed and open loops that run workloads through the client library.
 - `compiled_build`: the switch to the mypyc build in a clone.

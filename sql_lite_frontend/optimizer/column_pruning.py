@@ -54,9 +54,7 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
         case plan.Limit():
             child_needs = needed
         case plan.Apply():
-            source_needs = {each: None for each in needed if each is not node.result_field} | nodes.referenced_fields(
-                *node.arguments
-            )
+            source_needs = needed | nodes.referenced_fields(*node.arguments)
             query = _prune(node.query, dict.fromkeys(node.query.fields))
             return replace(node, source=_prune(node.source, source_needs), query=query)
         case plan.ProjectSet() | plan.Lateral():

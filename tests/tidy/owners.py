@@ -139,6 +139,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/executor/spill/codec.py",
         "sql_lite_frontend/postgres/*",
         "sql_lite_frontend/storage/key_encoding.py",
+        "sql_lite_frontend/system/*",
         "argosy/dbapi/types.py",
         SHELL,
     ),

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
 from argosy.sql.storage.descriptor_encoding import encode_descriptor, encode_table
 from argosy.sql.storage.descriptors import Index, Sequence, Table, View
 from argosy.sql.storage.key_encoding import (
@@ -51,7 +53,12 @@ def _next_id(transaction: KvTransaction) -> Coro[int]:
 
 
 def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
-    """Write a table's descriptor, the names of its indexes and the references of its foreign keys."""
+    """Write a table's descriptor, the names of its indexes and the references of its foreign keys. Raises 0A000."""
+    for column in table.columns:
+        # Such a value is written as a name, but a row would keep only its number.
+        if column.type in (Type.INTEGER, Type.INTEGER_ARRAY) and column.declared.startswith("REG"):
+            message = f"a table column of type {column.declared.lower()} is not supported"
+            raise SqlError("0A000", message, hint=f"make column {column.name} an oid or a text")
     transaction.put(table_key(table.name), encode_table(table))
     for each in table.indexes:
         transaction.put(index_key(each.name), table.name.encode())

@@ -10,6 +10,7 @@ CONFIDENCE = 60  # percent
 # click, prompt_toolkit and pytest call functions with these decorators.
 DECORATORS = ["@click.*", "@*.command", "@keys.*", "@pytest.fixture"]
 DECORATORS += ["@form", "@cast_rule", "@set_function"]  # The binder finds such functions in its registries.
+DECORATORS += ["@rows_of"]  # These compute the rows of system tables.
 
 # Names that are used only from outside the project, with the reason.
 OUTSIDE = {

@@ -63,6 +63,14 @@ def test_names_as_parameters(pg):
     assert pg.value("SELECT pg_get_serial_sequence($1, $2)", '"Order"', "id") == 'public."Order_id_seq"'
 
 
+def test_a_table_cannot_store_a_name_with_its_oid(pg):
+    assert pg.error("CREATE TABLE t (c regclass)").state == "0A000"
+    assert pg.error("CREATE TABLE t AS SELECT ARRAY[23::regtype] AS c").state == "0A000"
+    pg("CREATE TABLE t (c oid); INSERT INTO t VALUES ('t'::regclass)")
+    assert pg.text("SELECT c::regclass FROM t WHERE c = 't'::regclass") == [("t",)]
+    assert pg.error("ALTER TABLE t ALTER c TYPE regclass").state == "0A000"
+
+
 def test_sequence_functions_take_an_oid(pg):
     pg("CREATE SEQUENCE s")
     assert pg("SELECT setval(oid, 7), nextval(oid::regclass) FROM pg_class WHERE relname = 's'") == [(7, 8)]

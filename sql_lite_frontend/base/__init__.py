@@ -3,6 +3,7 @@
 arrays.py      array values and their text format
 cache.py       the bounded cache of parsed statements and plans
 declared.py    type names, and the limits of declared types such as CHAR(2)
+enums.py       enum types, and their form as a declared type
 errors.py      `SqlError`, SQLSTATE names and hints for unsupported features
 interval.py    INTERVAL values and their text formats
 json_text.py   reading and writing of JSON

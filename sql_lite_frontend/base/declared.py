@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from typing import Any, NamedTuple
 
 from argosy.sql.base import temporal
+from argosy.sql.base.enums import is_enum, label_check
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.floats import to_single
 from argosy.sql.base.interval import DAY_MICROS, Interval, round_micros, truncate
@@ -136,6 +137,8 @@ def make_fit(declared: str, column: str | None) -> Callable[[Any], Any]:
     A cast cuts text that is too long, whereas a column refuses it. CHAR(n) is kept without trailing spaces, so that
     keys, groups and comparisons ignore them. It is padded when it is returned.
     """
+    if is_enum(declared):
+        return label_check(declared)
     name, size = split_declared(declared)
     if name in INTEGER_RANGES:
         return partial(_fit_integer, name)

@@ -51,6 +51,7 @@ SQLSTATE_NAMES = {
     "28P01": "invalid password",
     "2BP01": "dependent objects exist",
     "34000": "invalid cursor name",
+    "39000": "invalid call of an extension",
     "3B001": "invalid savepoint",
     "3D000": "invalid database name",
     "3F000": "invalid schema name",

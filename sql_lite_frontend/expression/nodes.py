@@ -135,8 +135,8 @@ def evaluate_once(value: Expression, build: Callable[[Expression], Expression]) 
     """Return `build(value)`, in which `value` may appear several times but is evaluated only once if it is volatile."""
     if not is_volatile(value):
         return build(value)
-    body = build(Operation("let_value", (), value.type, value.nullable, volatile=True))
-    return Operation("let", (value, body), body.type, body.nullable)
+    body = build(Operation("let_value", (), value.type, value.nullable, volatile=True, declared=value.declared))
+    return Operation("let", (value, body), body.type, body.nullable, declared=body.declared)
 
 
 def referenced_fields(*expressions: Expression | None) -> dict[Field, None]:

@@ -5,6 +5,7 @@ from typing import Any
 
 from argosy.sql.base.declared import ColumnType, resolve_type
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.enums import ENUM_SPELLING, enum_reference, is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.functions.aggregate import AGGREGATES
@@ -27,6 +28,9 @@ Convert = Callable[[Any], Any]
 def parse_column_type(parsed: Any, location: int) -> ColumnType:
     """Convert a type name. Raises 0A000 or 42601."""
     name, sizes = parsed.meta["name"], parsed.meta["sizes"]
+    if name.removesuffix("[]") == ENUM_SPELLING and len(sizes) == 1:
+        kind = Type.TEXT if name == ENUM_SPELLING else Type.TEXT_ARRAY
+        return ColumnType(kind, declared=enum_reference(sizes[0], location))
     if not all(each.isascii() and each.isdigit() and len(each) < 12 for each in sizes):
         raise SqlError(
             "42601", f"the size of {name[:40]} must be an integer, as in VARCHAR(50) or NUMERIC(10, 2)", location
@@ -39,6 +43,8 @@ def convert_cast(convert: Convert, parsed: Any) -> ast.Cast | ast.Call:
     check_args(parsed, "CAST", "this", "to")
     location, type_name = location_of(parsed), parsed.args["to"]
     kind, digits, scale, declared = parse_column_type(type_name, location)
+    if is_enum(declared):
+        raise SqlError("0A000", "a cast to an enum type is not supported in this dialect", location, "use TEXT")
     cast = ast.Cast(convert(parsed.this), kind, location, type_name.meta["name"] == "BYTEA", declared)
     sizes = (ast.Constant(each, Type.INTEGER, location) for each in (digits, scale))
     return ast.Call("fit", (cast, *sizes), location) if digits else cast

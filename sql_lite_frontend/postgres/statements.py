@@ -6,6 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.enums import is_enum, without_labels
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import pg_type_of, type_modifier
 from argosy.sql.base.types import Type, TypeInfo
@@ -103,8 +104,9 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     if compiled is None:
         plan = yield from prepare_statement(statement, parsed.param_spec, schema, state, prepared.parameter_types)
         compiled = schema.cache_plan(parsed.plan_key, compile_with_origins(plan))
-    if UNKNOWN in prepared.parameter_types:
-        inferred = [TypeInfo(each.type, True, each.declared) for each in compiled.prepared.param_types]
+    if any(each == UNKNOWN or is_enum(each.declared) for each in prepared.parameter_types):
+        # The statement may outlive the present labels of an enum type.
+        inferred = [TypeInfo(each.type, True, without_labels(each.declared)) for each in compiled.prepared.param_types]
         prepared.parsed = cached_statement(parsed.text, parsed.statement, inferred)
         require_parameter_types(prepared)
         if (key := prepared.parsed.plan_key) is not None and key not in schema.plans:

@@ -6,6 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.enums import UnresolvedTypeError
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.base.values import SQL_TYPES
@@ -21,6 +22,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.planner.stored.enums import resolve_enums, resolve_parameters
 from argosy.sql.planner.stored.views import expand_views, load_views
 from argosy.sql.planner.with_writes import HIDDEN_WRITE, WRITE
 from argosy.sql.session.executemany import ParameterBatch
@@ -250,7 +252,12 @@ def prepare_statement(
         statement = expand_views(statement, (yield from load_views(statement, schema, state.transaction)))
         tables = yield from load_tables(statement, schema, state.transaction)
     try:
-        prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+        try:
+            prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+        except UnresolvedTypeError:  # Few statements name an enum type, so the others are not searched for one.
+            enums = yield from schema.enums(state.transaction)
+            statement, param_types = resolve_enums(statement, enums), resolve_parameters(param_types, enums)
+            prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
         if (yield from _is_outdated(prepared, state)):  # Only planning shows which sizes matter.
             prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
     except RecursionError:

@@ -1,5 +1,7 @@
 """Dispatch of schema changes, and CREATE TABLE ... AS."""
 
+from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
@@ -7,7 +9,8 @@ from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.bulk_insert import bulk_insert
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
-from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema import changes, types
+from argosy.sql.planner.stored.enums import references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.statements.alter.statement import alter
 from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
@@ -18,11 +21,24 @@ from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.removal import drop, truncate
 from argosy.sql.statements.schema.spelling import adopt_references
 from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
+from argosy.sql.statements.types.enums import alter_enum, create_enum, drop_enums
+from argosy.sql.statements.types.extensions import create_extension, drop_extensions
 from argosy.sql.storage.key_encoding import table_prefix
+
+_TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
+    types.CreateEnum: create_enum,
+    types.AlterEnum: alter_enum,
+    types.DropEnum: drop_enums,
+    types.CreateExtension: create_extension,
+    types.DropExtension: drop_extensions,
+}
 
 
 def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
     """Execute a schema change. Returns the number of rows that CREATE TABLE ... AS stored, and otherwise -1."""
+    if references_in(parsed.statement):
+        enums = yield from context.schema.enums(context.transaction)
+        parsed = replace(parsed, statement=resolve_enums(parsed.statement, enums))
     match statement := parsed.statement:
         case ast.CreateTable():
             yield from _create_table(context, statement)
@@ -48,6 +64,8 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
             yield from set_comment(context, statement)
         case changes.NoChange(notice):
             context.state.session.notify(notice)
+        case _:
+            yield from _TYPE_CHANGES[type(statement)](context, statement)
     return -1
 
 

@@ -12,6 +12,7 @@ from argosy.sql.executor.generation.calls import SessionCalls
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.parser.schema.types import TypeChange
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement
@@ -56,7 +57,7 @@ def execute_utility(
             yield from set_constraints(statement, schema, state)
             return Result(())
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
-    if context.is_postgres or needs_postgres_version(parsed.statement):
+    if context.is_postgres or isinstance(parsed.statement, TypeChange) or needs_postgres_version(parsed.statement):
         yield from _require_postgres_version(engine)
     text = parsed.text if context.is_postgres else (yield from respelled_text(context, parsed.statement, parsed.text))
     if text != parsed.text:

@@ -11,6 +11,7 @@ from math import isfinite
 from typing import Any
 
 from argosy.sql.base.arrays import Array, element_declared
+from argosy.sql.base.enums import ENUM_SPELLING, is_enum, parse_enum
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, SQL_TYPES, to_text
 from argosy.sql.storage.catalog import Column
@@ -74,4 +75,6 @@ def format_type(column: Column) -> str:
     """Return the column's type with its parameters."""
     if column.type.element:
         return format_type(replace(column, type=column.type.element, declared=element_declared(column.declared))) + "[]"
+    if is_enum(column.declared):
+        return f"{ENUM_SPELLING}({format_literal(parse_enum(column.declared).name)})"
     return f"NUMERIC({column.digits}, {column.scale})" if column.digits else column.declared or str(column.type)

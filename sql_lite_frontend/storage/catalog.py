@@ -14,10 +14,13 @@ from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.cache import StatementCache
+from argosy.sql.base.enums import EnumType
 from argosy.sql.base.limits import PLAN_CACHE_SIZE
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_table
 from argosy.sql.storage.descriptors import Check, Column, ForeignKey, Index, Reference, Sequence, Table, View
 from argosy.sql.storage.key_encoding import (
+    ENUMS_PREFIX,
+    EXTENSIONS_PREFIX,
     SEQUENCES_PREFIX,
     TABLES_PREFIX,
     VERSION_KEY,
@@ -53,6 +56,7 @@ class Schema:
     references: dict[str, tuple[Reference, ...]] = field(default_factory=dict)
     spellings: dict[str, str] = field(default_factory=dict)
     links: dict[str, Any] = field(default_factory=dict)  # the resolved foreign keys of each table
+    enum_types: list[EnumType] | None = None
     system_catalog: Any = None  # the cache of PostgreSQL's system tables, once a statement has read them
     plans: StatementCache = field(default_factory=StatementCache)
 
@@ -72,6 +76,12 @@ class Schema:
     def sequence(self, transaction: KvTransaction, name: str) -> Coro[Sequence | None]:
         """Return the sequence called `name`, or None if it does not exist."""
         return self._lookup(self.sequences, transaction, name, sequence_key, partial(decode_descriptor, Sequence))
+
+    def enums(self, transaction: KvTransaction) -> Coro[list[EnumType]]:
+        """Return all enum types."""
+        if self.enum_types is None or not self.caching:
+            self.enum_types = yield from all_enums(transaction)
+        return self.enum_types
 
     def _lookup(
         self,
@@ -165,3 +175,15 @@ def all_sequences(transaction: KvTransaction) -> Coro[list[Sequence]]:
     """Return all sequences, ordered by name."""
     rows = yield from transaction.scan(SEQUENCES_PREFIX, prefix_end(SEQUENCES_PREFIX))
     return [decode_descriptor(Sequence, value) for _, value in rows]
+
+
+def all_enums(transaction: KvTransaction) -> Coro[list[EnumType]]:
+    """Return all enum types, ordered by name."""
+    rows = yield from transaction.scan(ENUMS_PREFIX, prefix_end(ENUMS_PREFIX))
+    return [decode_descriptor(EnumType, value) for _, value in rows]
+
+
+def all_extensions(transaction: KvTransaction) -> Coro[list[str]]:
+    """Return the names of the extensions that were created, in order."""
+    rows = yield from transaction.scan(EXTENSIONS_PREFIX, prefix_end(EXTENSIONS_PREFIX))
+    return [value.decode() for _, value in rows]

@@ -14,6 +14,7 @@ from types import UnionType
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
 from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.sql.base.enums import EnumType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.storage.descriptors import Check, Column, Index, Sequence, Table, View
@@ -43,7 +44,7 @@ def decode_table(stored: bytes) -> Table:
     return _from_tuple(*parts) if version == TUPLE_FORMAT else decode_descriptor(Table, stored)
 
 
-def encode_descriptor(descriptor: Table | View | Sequence) -> bytes:
+def encode_descriptor(descriptor: Table | View | Sequence | EnumType) -> bytes:
     """Encode a descriptor in format 4 or 5."""
     version = POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT
     return encode_plain((version, _to_plain(descriptor)))

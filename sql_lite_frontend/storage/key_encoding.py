@@ -16,6 +16,8 @@ collide with keys of the key-value API.
     0, 8, parent name, child name              the name of a table with a foreign key that references the parent
     0, 9, prefix                               the lease of a transaction on storage that it has not published yet
     0, 10, counter id                          the counter of a sequence
+    0, 14, name                                the descriptor of an enum type
+    0, 15, name                                the name of an extension that was created
     0, 20                                      the heartbeat of the schema change that has raised the fence
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
@@ -219,6 +221,20 @@ def view_key(name: str) -> bytes:
 def sequence_key(name: str) -> bytes:
     """Return the key of a sequence's descriptor."""
     return SEQUENCES_PREFIX + encode_value(name)
+
+
+ENUMS_PREFIX = index_prefix(CATALOG_TABLE_ID, 14)
+EXTENSIONS_PREFIX = index_prefix(CATALOG_TABLE_ID, 15)
+
+
+def enum_key(name: str) -> bytes:
+    """Return the key of an enum type's descriptor."""
+    return ENUMS_PREFIX + encode_value(name)
+
+
+def extension_key(name: str) -> bytes:
+    """Return the key that records an extension."""
+    return EXTENSIONS_PREFIX + encode_value(name)
 
 
 def sequence_counter_key(counter_id: int) -> bytes:

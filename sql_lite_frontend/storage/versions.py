@@ -5,6 +5,7 @@ from dataclasses import fields, is_dataclass
 from typing import Any
 
 from argosy.sql.base.declared import POSTGRES_TYPES
+from argosy.sql.base.enums import is_enum
 from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import postgres_source
 
@@ -22,7 +23,9 @@ def _is_postgres(field: str, value: Any) -> bool:
         return value.element is not None
     if not isinstance(value, str):
         return False
-    return value in POSTGRES_TYPES if field == "declared" else field in _TEXT_FIELDS and bool(postgres_source(value))
+    if field == "declared":
+        return value in POSTGRES_TYPES or is_enum(value)
+    return field in _TEXT_FIELDS and bool(postgres_source(value))
 
 
 def _leaves(node: Any) -> Iterator[tuple[str, Any]]:

@@ -3,9 +3,9 @@
 from functools import cache
 from typing import NamedTuple
 
-from argosy.sql.base.postgres.types import PG_TYPES, TYPES_BY_OID, PgType
+from argosy.sql.base.postgres.types import PG_TYPES, PgType
 from argosy.sql.planner.system.listing import Routine, builtin_routines
-from argosy.sql.system.types import OIDS, format_type
+from argosy.sql.system.types import OIDS, find_type, format_type
 
 HEAP_OID, BTREE_OID = 2, 403
 DEFAULT_TABLESPACE_OID = 1663
@@ -20,7 +20,8 @@ OPERATOR_CLASSES = {
     "date": (3122, 434), "float4": (10012, 1970), "float8": (3123, 1970), "inet": (10015, 1974), "int2": (1979, 1976),
     "int4": (1978, 1976), "int8": (3124, 1976), "interval": (10022, 1982), "name": (10028, 1994),
     "numeric": (3125, 1988), "oid": (1981, 1989), "text": (3126, 1994), "time": (10038, 1996),
-    "timestamptz": (3127, 434), "timestamp": (3128, 434), "uuid": (10065, 2968), "jsonb": (10088, 4033),
+    "timestamptz": (3127, 434), "timestamp": (3128, 434), "uuid": (10065, 2968), "anyenum": (10069, 3522),
+    "jsonb": (10088, 4033),
 }  # fmt: skip
 FIRST_FUNCTION_OID, FIRST_OPERATOR_OID = 14_000, 7_000  # Clients take OIDs from 16,384 for those of users' objects.
 _JOINED_PREFIXES = ("bool", "bytea", "char", "name", "int", "text", "oid", "float", "reg", "bpchar", "varchar", "ts")
@@ -39,13 +40,17 @@ class TypeFunctions(NamedTuple):
 def type_functions(kind: PgType) -> TypeFunctions:
     """Return the names that PostgreSQL has for the conversions of a type."""
     name = "array" if kind.name.startswith("_") else {"money": "cash", "polygon": "poly"}.get(kind.name, kind.name)
+    if (kind.element or kind).category == "E" or kind.name == "anyenum":
+        name = "array" if kind.element else "enum"
     is_joined = name in _JOINED_NAMES or (name.startswith(_JOINED_PREFIXES) and not name.startswith("inter"))
     return TypeFunctions(*(name + "_" * (not is_joined) + each for each in ("in", "out", "recv", "send")))
 
 
 def operator_class(type_oid: int) -> int:
     """Return the OID of the operator class that an index on this type has."""
-    kind = TYPES_BY_OID[type_oid]
+    kind = find_type(type_oid)
+    if kind.category == "E":
+        return OPERATOR_CLASSES["anyenum"][0]
     name = "anyarray" if kind.element else "oid" if kind.name.startswith("reg") else kind.name
     return OPERATOR_CLASSES.get(name, OPERATOR_CLASSES["text"])[0]
 

@@ -11,8 +11,11 @@ from functools import cache
 from typing import Any, NamedTuple
 from zlib import crc32
 
+from argosy.sql.base.enums import EnumType
+from argosy.sql.base.postgres.types import PgType, enum_type
+from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
-from argosy.sql.base.system.relations import FIRST_OBJECT_OID, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
@@ -130,6 +133,10 @@ class CatalogObjects:
         self.defaults: dict[int, tuple[Relation, Attribute]] = {}
         self.rules: dict[int, Relation] = {}
         self.row_types: dict[int, Relation] = {}
+        self.enums: dict[int, EnumType] = {}
+        self.types: dict[int, PgType] = {}  # the enum types and their array types
+        self.labels: dict[int, tuple[int, int, str]] = {}  # the OID of each label's type, its number and its text
+        self.extensions: list[str] = []
         self.by_name = {(each.schema, each.name): each for each in self.relations.values()}
         self._member_oids: set[int] = set()
         created = [self._add_object(each) for each in sorted(sources, key=lambda each: each.id)]
@@ -147,6 +154,16 @@ class CatalogObjects:
             each.type_oid = self._member_oid(each, "type", 0)
             self.row_types[each.type_oid] = each
 
+    def add_types(self, enums: Iterable[EnumType], extensions: Iterable[str]) -> None:
+        """Add the enum types and the extensions."""
+        self.extensions += extensions
+        for enum in sorted(enums, key=lambda each: each.id):
+            kind = enum_type(enum.declared, False)
+            self.enums[kind.oid] = enum
+            self.types |= {kind.oid: kind, kind.array_oid: kind.array}
+            for number, label in enumerate(enum.labels, 1):
+                self.labels[self._member_oid(kind, "label", label)] = kind.oid, number, label
+
     @property
     def indexes(self) -> list[Relation]:
         """The indexes of all tables."""
@@ -158,7 +175,7 @@ class CatalogObjects:
             return self.by_name.get((schema, name))
         return self.by_name.get((PG_CATALOG, name)) or self.by_name.get((PUBLIC, name))
 
-    def _member_oid(self, owner: Relation, kind: str, key: int | str) -> int:
+    def _member_oid(self, owner: Relation | PgType, kind: str, key: int | str) -> int:
         oid = FIRST_MEMBER_OID + crc32(f"{owner.oid} {kind} {key}".encode()) % (OID_MAX - FIRST_MEMBER_OID)
         while oid in self._member_oids:
             oid += 1

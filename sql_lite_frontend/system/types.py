@@ -14,6 +14,7 @@ from argosy.sql.base.postgres.types import (
     resolve_postgres_type,
     type_modifier,
 )
+from argosy.sql.base.system.relations import PUBLIC
 
 OIDS = {name: each.oid for name, each in TYPES_BY_NAME.items()}
 _ANY_PRECISION = 0xFFFF
@@ -34,24 +35,49 @@ _TYPE_NAME = re.compile(
 )
 
 
-def type_key(typed: Any) -> tuple[int, int]:
+class EnumOid(int):
+    """The OID of an enum type or of its array type, together with that type. A row needs a plain integer."""
+
+    kind: PgType
+    qualified: bool  # whether its name is written with the schema
+
+
+def oid_of(kind: PgType, qualified: bool = False) -> int:
+    """Return the OID of a type, in a form for which the functions of this module need no catalog."""
+    if kind.oid in TYPES_BY_OID:
+        return kind.oid
+    oid = EnumOid(kind.oid)
+    oid.kind, oid.qualified = kind, qualified
+    return oid
+
+
+def find_type(oid: int) -> PgType:
+    """Return the type for a result of `oid_of`."""
+    return oid.kind if isinstance(oid, EnumOid) else TYPES_BY_OID[oid]
+
+
+def type_key(typed: Any, qualified: bool = False) -> tuple[int, int]:
     """Return the OID and the modifier of a column's or a value's type."""
-    return pg_type_of(typed).oid, type_modifier(typed)
+    return oid_of(pg_type_of(typed), qualified), type_modifier(typed)
 
 
 def array_oid(oid: int) -> int:
     """Return the array type of a type, or 0."""
+    if isinstance(oid, EnumOid):
+        return oid_of(oid.kind.array, oid.qualified)
     return TYPES_BY_OID[oid].array_oid if oid else 0
 
 
 def element_oid(oid: int) -> int:
     """Return the element type of an array type, or 0."""
-    element = TYPES_BY_OID[oid].element if oid else None
+    element = find_type(oid).element if oid else None
     return 0 if element is None else element.oid
 
 
 def format_type(oid: int, modifier: int | None = None) -> str:
     """Return the SQL name of a type. A modifier of -1 says that there is none, and None that it is not known."""
+    if isinstance(oid, EnumOid):
+        return f"{PUBLIC}." * oid.qualified + oid.kind.sql_name
     kind = TYPES_BY_OID.get(oid)
     if kind is None:
         return "???" if oid else "-"
@@ -92,6 +118,14 @@ def parse_type(text: str) -> tuple[PgType, int] | None:
         return None
     modifier = type_modifier(resolve_postgres_type(kind.name, modifiers, False, -1)) if modifiers and kind.type else -1
     return kind.array if match["array"] else kind, modifier
+
+
+def parse_enum_name(text: str) -> tuple[str, bool] | None:
+    """Return the name in a text that could name an enum type, and whether it asks for the array type."""
+    match = _TYPE_NAME.fullmatch(" ".join(text.split()))
+    if match is None or match["modifiers"] or (match["schema"] or PUBLIC).lower().strip('"') != PUBLIC:
+        return None
+    return match["quoted"] or match["words"].lower(), bool(match["array"])
 
 
 def _name(oid: int) -> str:

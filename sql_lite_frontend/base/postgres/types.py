@@ -2,16 +2,22 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from typing import Any
+from weakref import WeakValueDictionary
 
 from argosy.sql.base.arrays import VECTOR_ELEMENTS, element_declared
 from argosy.sql.base.declared import CHAR_LENGTH_MAX, FRACTION_PLACES_MAX, ColumnType, split_declared
+from argosy.sql.base.enums import enum_reference, is_enum, parse_enum
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
+from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX
 
 LENGTH_HEADER = 4  # PostgreSQL adds this to the modifiers of character types and NUMERIC.
 VARCHAR_LENGTH_MAX = 10 << 20
+ENUM_ARRAY_OFFSET = 1 << 29  # from the OID of an enum type to that of its array type
 DEFAULT_COLLATION, C_COLLATION = 100, 950
 _ALL_FIELDS, _ANY_PRECISION = 0x7FFF, 0xFFFF
 _YEAR, _MONTH, _DAY, _HOUR, _MINUTE, _SECOND = 4, 2, 8, 1 << 10, 1 << 11, 1 << 12
@@ -52,6 +58,8 @@ class PgType:
     @property
     def array(self) -> "PgType":
         """The type of an array of such values, which for an array is its own type."""
+        if self.category == "E":
+            return enum_type(self.declared, True)
         return self if self.element else TYPES_BY_OID.get(self.array_oid, TYPES_BY_NAME["_text"])
 
     @property
@@ -66,14 +74,18 @@ class PgType:
 
     @property
     def kind(self) -> str:
-        """The catalog's `typtype`: `b` for a base type, `p` for a pseudo-type."""
-        return "p" if self.category in "PX" else "b"
+        """The catalog's `typtype`: `b` for a base type, `p` for a pseudo-type, `e` for an enum type."""
+        return {"P": "p", "X": "p", "E": "e"}.get(self.category, "b")
 
     @property
     def collation(self) -> int:
         """The OID of the default collation, or 0."""
         name = (self.element or self).name
         return C_COLLATION if name == "name" else DEFAULT_COLLATION * (name in _COLLATABLE)
+
+
+class _EnumPgType(PgType):
+    """An enum type or its array type. Unlike its base class, it can be referenced weakly."""
 
 
 _COLLATABLE = ("text", "varchar", "bpchar", "pg_node_tree")
@@ -139,6 +151,7 @@ _ROWS: tuple[tuple[Any, ...], ...] = (
     (2283, "anyelement", "", 0, 4, "Pip", None, ""),
     (2950, "uuid", "", 2951, 16, "Ucp", Type.UUID, ""),
     (3220, "pg_lsn", "", 3221, 8, "Udp", None, ""),
+    (3500, "anyenum", "", 0, 4, "Pip", None, ""),
     (3614, "tsvector", "", 3643, -1, "Uix", None, ""),
     (3615, "tsquery", "", 3645, -1, "Uip", None, ""),
     (3802, "jsonb", "", 3807, -1, "Uix", Type.JSONB, ""),
@@ -176,7 +189,31 @@ _BY_STORAGE = {(each.type, each.declared): each for each in PG_TYPES if each.typ
 
 def pg_type_of(info: Any) -> PgType:
     """Return the type of anything with `type` and `declared`: a `TypeInfo`, a column or an expression."""
-    return _BY_STORAGE.get((info.type, info.declared.partition("(")[0])) or _BY_STORAGE[info.type, ""]
+    if (kind := _BY_STORAGE.get((info.type, info.declared.partition("(")[0]))) is not None:
+        return kind
+    return enum_type(info.declared, bool(info.type.element)) if is_enum(info.declared) else _BY_STORAGE[info.type, ""]
+
+
+# Types are compared by identity, so a definition keeps its object for as long as anything uses that.
+_ENUM_TYPES = WeakValueDictionary[tuple[str, bool], PgType]()
+
+
+@lru_cache(512)
+def enum_type(declared: str, is_array: bool) -> PgType:
+    """Return an enum type, or the type of its arrays."""
+    enum = parse_enum(declared)
+    oid, name = FIRST_OBJECT_OID + enum.id, quote_name(enum.name)
+    if is_array:
+        names, element = (f"_{enum.name}", f"{name}[]"), enum_type(declared, False)
+        kind = _EnumPgType(oid + ENUM_ARRAY_OFFSET, *names, 0, -1, "A", "i", "x", Type.TEXT_ARRAY, declared, element)
+    else:
+        kind = _EnumPgType(oid, enum.name, name, oid + ENUM_ARRAY_OFFSET, 4, "E", "i", "p", Type.TEXT, declared)
+    return _ENUM_TYPES.setdefault((declared, is_array), kind)
+
+
+def is_builtin_type(name: str) -> bool:
+    """Return whether PostgreSQL has a type of this name, as far as the engine knows."""
+    return name in TYPES_BY_NAME or name in _RANGE_TYPES
 
 
 def named_type(name: str) -> PgType:
@@ -198,6 +235,10 @@ def type_of_oid(oid: int) -> TypeInfo:
     """Return the type of a nullable parameter. 0 means UNKNOWN. Raises 42704 or 0A000."""
     if not oid:
         return TypeInfo(Type.UNKNOWN, True)
+    if (type_id := oid % ENUM_ARRAY_OFFSET - FIRST_OBJECT_OID) > 0 and oid < 2 * ENUM_ARRAY_OFFSET:
+        return TypeInfo(
+            Type.TEXT if oid < ENUM_ARRAY_OFFSET else Type.TEXT_ARRAY, True, enum_reference("", -1, type_id)
+        )
     if oid not in TYPES_BY_OID:
         raise SqlError("42704", f"type with OID {oid} does not exist")
     return _supported(TYPES_BY_OID[oid], -1).info
@@ -212,10 +253,12 @@ def _supported(kind: PgType, location: int) -> PgType:
 def resolve_postgres_type(name: str, modifiers: Sequence[int], is_array: bool, location: int) -> ColumnType:
     """Resolve a catalog name such as `int4` and its modifiers, as PostgreSQL's grammar yields them.
 
-    Raises 42704, 0A000, 42601 or 22023.
+    Any other name gives a reference to an enum type. Raises 42704, 0A000, 42601 or 22023.
     """
     if name in _RANGE_TYPES:
         raise SqlError("0A000", f"type {name} is not supported", location, "use a column for each bound")
+    if name not in TYPES_BY_NAME and not modifiers:
+        return ColumnType(Type.TEXT_ARRAY if is_array else Type.TEXT, declared=enum_reference(name, location))
     if name not in TYPES_BY_NAME:
         raise SqlError("42704", f'type "{name[:63]}" does not exist', location)
     kind = TYPES_BY_NAME[name]

@@ -1,6 +1,7 @@
 """The definitions of PostgreSQL's system catalog, which the parser and the planner need. It has no rows here.
 
     backend         what a PostgreSQL session tells the catalog about itself
+    extensions      the extensions that can be created
     named_oid       the values of regclass and the other reg* types
     names           the keywords, and the quoting and parsing of names
     relations       the names, OIDs and columns of the system tables

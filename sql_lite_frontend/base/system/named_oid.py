@@ -1,5 +1,7 @@
 """The values of regclass, regtype and the other OID alias types."""
 
+FIRST_OBJECT_OID = 1 << 17  # The OID of a user's table, view, sequence or type is this plus its id.
+
 
 class NamedOid(int):
     """An OID that is written as the name of its object. It compares, sorts and hashes as the number."""

@@ -21,7 +21,6 @@ STANDARD_DOMAINS = dict(
     cardinal_number="int4",
     time_stamp="timestamptz",
 )
-FIRST_OBJECT_OID = 1 << 17  # The OID of a user's table, view or sequence is this plus its id.
 
 
 class SystemColumn(NamedTuple):

@@ -8,7 +8,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.storage.catalog import Schema, Sequence, Table, View
+from argosy.sql.storage.catalog import Schema, Sequence, Table, View, all_enums, all_extensions
 from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
@@ -90,7 +90,9 @@ class StatementContext(SystemContext):
             for _, stored in (yield from self._state.transaction.scan(prefix, prefix_end(prefix))):
                 descriptors.append(_decode(prefix, stored))
                 yield from self._state.workspace.pace(ROWS_PER_DESCRIPTOR)
-        self._schema.system_catalog = CatalogCache(CatalogObjects(descriptors))
+        objects, transaction = CatalogObjects(descriptors), self._state.transaction
+        objects.add_types((yield from all_enums(transaction)), (yield from all_extensions(transaction)))
+        self._schema.system_catalog = CatalogCache(objects)
 
     def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
         estimates = self._state.table_sizes

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.sql.base.postgres.types import type_modifier
-from argosy.sql.base.system.relations import FIRST_OBJECT_OID
+from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.builder import Executable, compile_plan
 from argosy.sql.expression.nodes import Expression, Field, Operation

@@ -10,5 +10,6 @@ expressions.py    regular expressions and SIMILAR TO
 times.py          dates, times and intervals
 fields.py         the fields of dates, times and intervals: extraction and truncation
 documents.py      json and jsonb
+extensions.py     the functions of pgcrypto and uuid-ossp
 aggregates.py     accumulators with PostgreSQL's result types
 """

@@ -18,7 +18,6 @@ from argosy.sql.functions.signature import check_length, check_text_length
 
 _FORMAT_FIELD = re.compile(r"%(?:([0-9]{1,9})\$)?(-*)(?:([0-9]{1,9})|(\*)(?:([0-9]{1,9})\$)?)?(.?)", re.DOTALL)
 _UNPRINTABLE_BYTE = re.compile(rb"[\\\x00\x80-\xff]")
-_DIGESTS = ("md5", "sha1", "sha224", "sha256", "sha384", "sha512")
 _CODECS = {"UTF8": "utf-8", "UNICODE": "utf-8", "SQLASCII": "utf-8", "LATIN1": "latin-1", "WIN1252": "cp1252"}
 
 
@@ -131,8 +130,6 @@ def _normalize(text: str, form: Any = "NFC") -> str:
 
 
 def _digest(algorithm: str, data: bytes) -> bytes:
-    if algorithm not in _DIGESTS:
-        raise SqlError("22023", f'unknown hash algorithm "{algorithm[:40]}"', hint="use one of: " + ", ".join(_DIGESTS))
     return hashlib.new(algorithm, data).digest()
 
 
@@ -194,8 +191,6 @@ define("convert_to", "text name", "bytea", partial(_recode, str.encode))
 define("convert_from", "bytea name", "text", partial(_recode, bytes.decode))
 define("get_byte", "bytea int4", "int4", lambda data, index: data[_check_index(index, len(data))])
 define("get_bit", "bytea int8", "int4", lambda data, at: data[_check_index(at, 8 * len(data)) // 8] >> at % 8 & 1)
-define("digest", "bytea text", "bytea", lambda data, name: _digest(name.lower(), data))
-define("digest", "text text", "bytea", lambda text, name: _digest(name.lower(), text.encode()))
 define("set_byte", "bytea int4 int4", "bytea", _set_byte)
 define("normalize", "text text?", "text", _normalize)
 define("is_normalized", "text text?", "bool", lambda text, *form: _normalize(text, *form) == text)

@@ -4,5 +4,6 @@ changes.py      their AST
 statements.py   the entry point, and DROP, TRUNCATE, COMMENT ON, CREATE VIEW and CREATE TABLE ... AS
 indexes.py      CREATE INDEX
 alter_table.py  ALTER TABLE, ALTER VIEW and ALTER INDEX
+types.py        enum types and extensions
 show.py         SHOW
 """

@@ -3,11 +3,13 @@
 from collections.abc import Callable
 from typing import Any
 
+from argosy.sql.base.enums import ENUM_SPELLING
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.alter_table import parse_alter, read_cascade
 from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
+from argosy.sql.parser.schema.types import TypeChange, parse_create_enum, parse_drop_enum
 from argosy.sql.parser.stored import parse_postgres_source, postgres_source
 from argosy.sql.parser.tokens import TokenReader
 
@@ -15,9 +17,9 @@ SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT")
 ConvertQuery = Callable[[Any], Any]  # converts sqlglot's tree of a statement to the AST
 
 
-def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> changes.SchemaChange:
+def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> changes.SchemaChange | TypeChange:
     """Parse a statement that starts with one of SCHEMA_KEYWORDS, unless it defines a new table or a sequence."""
-    statement: changes.SchemaChange
+    statement: changes.SchemaChange | TypeChange
     if index := reader.accept_any("CREATE INDEX", "CREATE UNIQUE INDEX"):
         statement = parse_create_index(reader, "UNIQUE" in index)
     elif view := reader.accept_any("CREATE VIEW", "CREATE OR REPLACE VIEW"):
@@ -34,6 +36,10 @@ def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> changes.S
         statement = _truncate(reader)
     elif reader.accept("COMMENT", "ON"):
         statement = _comment(reader)
+    elif reader.accept("CREATE", ENUM_SPELLING):
+        statement = parse_create_enum(reader)
+    elif reader.accept("DROP", ENUM_SPELLING):
+        statement = parse_drop_enum(reader)
     else:
         raise _unsupported(reader)
     reader.expect_end()

@@ -13,6 +13,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import sort_value
 from argosy.sql.planner.postgres.casts import is_untyped
 from argosy.sql.planner.postgres.operators import condition
+from argosy.sql.planner.postgres.ordering import in_sort_order
 from argosy.sql.planner.postgres.registry import Arguments, Site, form
 
 
@@ -36,11 +37,11 @@ def bind_array_agg(node: ast.Call, bind: Callable[[Any], Expression]) -> tuple[p
         argument = Operation("case", (passes, argument, Constant(None, Type.NULL)), value.type, True)
     keys = [sort_value(bind(each.expression), each) for each in node.order_by]
     order = tuple((each.descending, each.nulls_first) for each in node.order_by)
-    if node.distinct and any(each != value for each in keys):
+    if node.distinct and any(each != in_sort_order(value) for each in keys):
         message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"
         raise SqlError("42P10", message, node.location)
     if node.distinct and not keys:  # PostgreSQL finds duplicates by sorting, and applications rely on that order.
-        keys, order = [value], ((False, False),)
+        keys, order = [in_sort_order(value)], ((False, False),)
     if keys:
         argument = Operation("ordered", (argument, *keys), value.type, True, with_sort_keys, strict=False)
     aggregate = plan.Aggregate(

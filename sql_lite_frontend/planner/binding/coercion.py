@@ -8,6 +8,7 @@ from typing import Any
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.declared import make_fit, padded_length
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.enums import is_enum, is_reference, type_label, unresolved_error
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import (
     ARRAY_TYPES,
@@ -39,6 +40,10 @@ def bind_parameter(position: int, types: Sequence[TypeInfo]) -> Expression:
         assert isinstance(types, list), "inferring a parameter's type needs a list to record it in"
         return UntypedParameter(position, info.type, True, inferred=types)
     parameter = nodes.Parameter(position, info.type, info.nullable, declared=info.declared)
+    if is_reference(info.declared):
+        raise unresolved_error(info.declared)
+    if is_enum(info.declared):  # A prepared statement does not know the present labels.
+        return fit_declared(parameter, info.declared, None)
     if info.type is Type.TIMESTAMPTZ:
         return replace(strict(f"to_{info.type}", (parameter,), info.type, CASTS[info.type]), declared=info.declared)
     return parameter
@@ -96,9 +101,9 @@ def explicit_cast(expression: Expression, node: ast.Cast) -> Expression:
 
 def fit_declared(expression: Expression, declared: str, column: str | None) -> Expression:
     """Fit a value to a declared type, in order to store it in `column` or, if that is None, as a cast does."""
-    if not declared or expression.declared == declared:
+    if not declared or (expression.declared == declared and not is_enum(declared)):
         return expression
-    name = f"{'to' if column is None else 'fit'}_{declared}"
+    name = f"{'to' if column is None else 'fit'}_{type_label(declared)}"
     fit = elementwise(make_fit(declared, column), expression.type)
     return replace(strict(name, (expression,), expression.type, fit), declared=declared)
 
@@ -132,7 +137,7 @@ def to_result(expression: Expression) -> Expression:
 
 def sort_value(expression: Expression, item: ast.OrderByItem) -> Expression:
     """Return the value that an item of ORDER BY sorts by, given its bound expression."""
-    if expression.type is Type.JSONB and item.dialect is Dialect.POSTGRES:
+    if item.dialect is Dialect.POSTGRES and (expression.type is Type.JSONB or is_enum(expression.declared)):
         expression = postgres_rules().in_sort_order(expression)
     return expression
 

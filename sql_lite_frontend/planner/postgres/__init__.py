@@ -4,7 +4,8 @@ registry.py      the registries of special forms and of casts
 casts.py         casts, unknown literals and parameters, and the common type of several values
 calls.py         calls of functions and operators
 operators.py     comparisons, conditions and the choice among values
-ordering.py      the order of jsonb values
+ordering.py      the order of jsonb and enum values
+enums.py         the functions of enum types
 forms.py         functions that take values of any type, and the clock
 connection.py    the functions that sleep or take advisory locks
 aggregates.py    the arguments and result types of aggregates

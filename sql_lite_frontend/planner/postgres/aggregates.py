@@ -9,8 +9,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.arrays import elementwise
+from argosy.sql.base.enums import is_enum, label_position
 from argosy.sql.base.postgres.types import named_type
-from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.accumulators import Collector
 from argosy.sql.functions.aggregate import JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES, WIDE_SUM
@@ -19,6 +21,7 @@ from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS
 from argosy.sql.planner.binding.coercion import strict, to_client_type
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
+from argosy.sql.planner.postgres.ordering import in_sort_order, label_at
 from argosy.sql.planner.postgres.registry import Arguments, Mode, Site
 
 # Registers an aggregate and returns the field of its result. It takes the name, the input and the `TypeInfo` of the
@@ -58,6 +61,8 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name in ("min", "max", "mode", "percentile_disc"):
         if value.type in JSON_TYPES:
             return None
+        if is_enum(value.declared):
+            return _by_label_order(value, register, name)
         result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
         declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
         return register(name, value, result.info._replace(declared=declared))
@@ -67,6 +72,14 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name in ("sum", "avg") and value.type in (Type.INTERVAL, Type.TIME):
         return register(name, implicit(value, named_type("interval"), site), named_type("interval").info)
     return _bind_numeric(value, register, site) if value.type in NUMBER_TYPES else None
+
+
+def _by_label_order(value: Expression, register: Register, name: str) -> Expression:
+    """Bind an aggregate that picks one of its enum values. The input of percentile_disc is a pair."""
+    positions, find = in_sort_order(value), elementwise(label_position(value.declared), value.type)
+    if name == "percentile_disc":
+        positions = strict("enum_order", (value,), positions.type, lambda pair: (find(pair[0]), pair[1]))
+    return label_at(register(name, positions, TypeInfo(positions.type, True)), value.declared)
 
 
 def _bind_numeric(value: Expression, register: Register, site: Site) -> Expression | None:

@@ -6,11 +6,12 @@ from datetime import UTC, timedelta
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.enums import type_label
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres import dates
 from argosy.sql.base.postgres.fitting import postgres_fit
 from argosy.sql.base.postgres.numbers import fit_precision
-from argosy.sql.base.postgres.types import PgType, named_type, pg_type_of
+from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type, pg_type_of
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter
 from argosy.sql.functions.postgres.conversions import (
@@ -72,7 +73,12 @@ def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: 
     if conversion.function is None and value.type is target.type:
         return relabel(value, target.declared)
     arguments = (site.zone(), value) if conversion.zoned else (value,)
-    return _apply(f"to_{target.declared or target.type}", conversion.function or (lambda same: same), arguments, target)
+    return _apply(
+        f"to_{type_label(target.declared) or target.type}",
+        conversion.function or (lambda same: same),
+        arguments,
+        target,
+    )
 
 
 def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
@@ -113,7 +119,7 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     kind = pg_type_of(target)
     if isinstance(value, UntypedParameter) and value.type is Type.UNKNOWN:
         # A client sends the name of an object for a reg* type, and only the statement can look that up.
-        is_name = (kind.element or kind).name.startswith("reg")
+        is_name = (kind.element or kind) in OID_TYPES and (kind.element or kind).name != "oid"
         value = _infer(value, named_type("text[]" if kind.element else "text").info if is_name else kind.info, site)
     for rule in CAST_RULES:
         if (converted := rule(value, target, mode, site)) is not None:

@@ -1,13 +1,14 @@
 """The binder's entry point for PostgreSQL's dialect. Importing it registers all functions, operators and casts."""
 
+from argosy.sql.base.enums import is_reference
 from argosy.sql.expression.nodes import Expression
-from argosy.sql.functions.postgres import documents, expressions, fields, mathematics, strings, times
+from argosy.sql.functions.postgres import documents, expressions, extensions, fields, mathematics, strings, times
 from argosy.sql.parser import ast
 from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import calls as array_calls
 from argosy.sql.planner.arrays import quantified
 from argosy.sql.planner.binder import Binder
-from argosy.sql.planner.postgres import connection, forms, operators
+from argosy.sql.planner.postgres import connection, enums, forms, operators
 from argosy.sql.planner.postgres.aggregates import bind_aggregate
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import coerce_to_declared, unify
@@ -50,7 +51,9 @@ LIBRARIES = (
     times,
     forms,
     connection,
+    extensions,
     operators,
+    enums,
 )
 
 
@@ -62,4 +65,6 @@ def bind_call(node: ast.Call, binder: Binder) -> Expression:
 
 def bind_cast(node: ast.Cast, binder: Binder) -> Expression:
     """Bind a CAST."""
+    if is_reference(node.declared):
+        node = enums.resolve_from_columns(node, binder.scope.fields)
     return coerce_to_declared(binder.bind(node.argument), node, Mode.EXPLICIT, binder.site("CAST", node.location))

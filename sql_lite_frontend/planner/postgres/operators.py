@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.declared import padded_length
+from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -58,12 +59,14 @@ def comparable(left: Expression, right: Expression, site: Site) -> tuple[Express
     left, right = (each if is_untyped(each) else to_client_type(each) for each in (left, right))
     left, right = _beside(left, right, site), _beside(right, left, site)
     kind = _comparison_type(left, right, site)
+    if is_enum(left.declared) and site.name in ("<", "<=", ">", ">="):
+        return in_sort_order(left), in_sort_order(right)
     return (bare(left), bare(right)) if kind is None else (implicit(left, kind, site), implicit(right, kind, site))
 
 
 def _compare(name: str, left: Expression, right: Expression) -> Operation:
     nullable = name != "distinct_from" and (left.nullable or right.nullable)
-    if name != "=" or not any(map(_is_exact_text, (left, right))):
+    if left.type is Type.JSONB and (name != "=" or not any(map(_is_exact_text, (left, right)))):
         left, right = in_sort_order(left), in_sort_order(right)
     return Operation(name, (left, right), Type.BOOLEAN, nullable)
 

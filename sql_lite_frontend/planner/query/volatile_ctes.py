@@ -11,7 +11,17 @@ from argosy.sql.planner.stored.views import find_nodes
 from argosy.sql.planner.subquery import PlanContext, QueryPlan
 
 VOLATILE_FUNCTIONS = frozenset(
-    ("random", "random_normal", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "nextval", "setval", "clock_timestamp")
+    (
+        "random",
+        "random_normal",
+        "gen_random_uuid",
+        "uuid_generate_v4",
+        "uuidv4",
+        "gen_random_bytes",
+        "nextval",
+        "setval",
+        "clock_timestamp",
+    )
 )
 
 

@@ -9,6 +9,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.coercion import sort_value
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -79,6 +80,7 @@ class SetPlanner:
 
 def distinct_on(source: Any, order: Sequence[Expression], items: Sequence[ast.OrderByItem], count: int) -> Any:
     """Sort `source`, and keep the first of the rows that agree in the first `count` sort keys."""
+    order = list(map(sort_value, order, items))
     fields = tuple(output_field(each, "order") for each in order)
     keys = tuple(
         plan.SortKey(field, each.descending, each.nulls_first) for field, each in zip(fields, items, strict=True)

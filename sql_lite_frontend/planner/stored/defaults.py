@@ -14,6 +14,7 @@ from argosy.sql.planner.binding.coercion import is_sqlite_time
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import coerce_to_column, column_default, enforce_not_null
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
 from argosy.sql.storage.catalog import Column, Table
@@ -87,7 +88,9 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
 
 def _bind_stored(column: Column, text: str, binder: Binder) -> Expression:
     site = None if postgres_source(text) is None else binder.site("DEFAULT", -1)
-    return coerce_default(column, binder.bind(parse_stored_expression(text)), -1, site)
+    return coerce_default(
+        column, binder.bind(resolve_default(parse_stored_expression(text), column.declared)), -1, site
+    )
 
 
 def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:

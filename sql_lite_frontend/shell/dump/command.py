@@ -19,7 +19,7 @@ from argosy.sql.shell.dump.statements import dumped_columns, insert_statements, 
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.statements.sql_text import quote_identifier
-from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.catalog import Table, all_enums
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError
 
@@ -33,7 +33,8 @@ def dump_tables(context: TransferContext, argument: str) -> None:
         catalog = context.run(translate_errors(read_catalog(transaction)))
         names = list(dict.fromkeys((catalog.find(each) or find_table(catalog.tables, each)).name for each in names))
         counters = context.session.session_state.counters
-        outline = context.run(translate_errors(outline_dump(names or catalog.names, catalog, counters)))
+        enums = context.run(translate_errors(all_enums(transaction)))
+        outline = context.run(translate_errors(outline_dump(names or catalog.names, catalog, enums, counters)))
         for warning in outline.warnings:
             screen.warn(warning)
         count = 0

@@ -9,12 +9,14 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.enums import EnumType
 from argosy.sql.planner.stored.defaults import default_sequence, quoted_name
 from argosy.sql.shell.dump.statements import loadable_table, require_loadable
 from argosy.sql.statements.reflection import definitions
 from argosy.sql.statements.reflection.objects import Catalog
 from argosy.sql.statements.sql_text import format_literal
-from argosy.sql.storage.catalog import Check, ForeignKey, Table
+from argosy.sql.statements.types.uses import uses_type
+from argosy.sql.storage.catalog import Check, ForeignKey, Table, View
 from argosy.sql.storage.counters import Counters, sequence_counter
 
 
@@ -27,10 +29,16 @@ class Outline(NamedTuple):
     warnings: list[str]
 
 
-def outline_dump(names: Sequence[str], catalog: Catalog, counters: Counters) -> Coro[Outline]:
-    """Plan the dump of the named objects and of the sequences that they use. Raises `ShellError`."""
+def outline_dump(
+    names: Sequence[str], catalog: Catalog, enums: Sequence[EnumType], counters: Counters
+) -> Coro[Outline]:
+    """Plan the dump of the named objects and of the sequences and types that they use. Raises `ShellError`."""
     outline = Outline([], [], [], [])
     tables = [catalog.tables[each] for each in names if each in catalog.tables]
+    objects: list[Table | View] = [*tables, *catalog.in_dependency_order(names)]
+    for enum in enums:
+        if set(catalog.names) <= set(names) or any(uses_type(each, enum) for each in objects):
+            outline.first.append(definitions.enum_statement(enum))
     used = [name for table in tables for each in table.columns for name in (each.sequence, default_sequence(each))]
     implicit = {
         each.sequence: (table, each) for table in tables for each in definitions.implicit_sequences(table, catalog)

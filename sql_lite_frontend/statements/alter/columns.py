@@ -20,6 +20,7 @@ from argosy.sql.statements.definition.sequences import change_sequence, drop_seq
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import column_names
 from argosy.sql.statements.schema.views import drop_view, keep_meanings, meanings, views_using
+from argosy.sql.statements.types.uses import require_type_unnamed
 from argosy.sql.storage.catalog import Column, Table
 from argosy.sql.storage.row_decoder import encode_constant
 
@@ -94,9 +95,9 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
             drop = changes.DropMember("constraint", ast.Column("", constraint, location), True, action.cascade)
             yield from drop_constraint(context, (yield from context.current(table)), drop)
     table = yield from context.current(table)
-    yield from save_layout(
-        context, table, with_columns(table, [each for each in table.columns if each.id != column.id])
-    )
+    remaining = with_columns(table, [each for each in table.columns if each.id != column.id])
+    require_type_unnamed(remaining, column, location)
+    yield from save_layout(context, table, remaining)
     if column.sequence:
         yield from drop_sequence(column.sequence, action.cascade, context.state, context.rng)
 

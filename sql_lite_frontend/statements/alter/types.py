@@ -5,6 +5,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.declared import SEQUENCE_TYPES, split_declared
+from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.parser import ast
@@ -22,6 +23,7 @@ from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.removal import parent_column_names
 from argosy.sql.statements.schema.views import views_using
+from argosy.sql.statements.types.uses import require_type_unnamed
 from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.descriptors import Reference
 
@@ -39,12 +41,14 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     if _is_widening(old, new) and _keeps_values(action):
         context.save(table, with_column(table, position, new))
         return
-    for view in (yield from views_using(context, table, old)) if new.type is not old.type else ():
+    is_other_type = new.type is not old.type or is_enum(old.declared) or is_enum(new.declared)
+    for view in (yield from views_using(context, table, old)) if is_other_type else ():
         hint = "drop the view, and create it again afterwards"
         raise dependency_error(f"change the type of column {old.name}", f"view {view.name}", location, hint)
     if old.type is not Type.INTEGER and new.type is Type.INTEGER:
         new = replace(new, manual_key=True)
     changed = with_column(table, position, (yield from _with_converted_default(context, old, new, location)))
+    require_type_unnamed(changed, old, location)
     changed = replace(changed, indexes=tuple(_retyped(changed, each) for each in changed.indexes))
     plan_checks(changed)
     column = ast.Column("", old.name, location)  # PostgreSQL converts it only as an assignment would.
@@ -58,6 +62,8 @@ def _is_widening(old: Column, new: Column) -> bool:
     """Return whether every value of the old type is also one of the new type, with the same stored form."""
     if old.type is not new.type or (new.digits and not (old.scale == new.scale and 0 < old.digits <= new.digits)):
         return False
+    if is_enum(old.declared):  # Its order, and thus the meaning of stored expressions, differs from that of text.
+        return old.declared == new.declared
     (old_name, old_size), (new_name, new_size) = split_declared(old.declared), split_declared(new.declared)
     is_as_long = new_size is None or (old_size is not None and old_size <= new_size)
     return not new_name or (old_name == new_name and is_as_long)

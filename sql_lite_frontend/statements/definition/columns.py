@@ -6,6 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.declared import RECORD
+from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
@@ -18,6 +19,7 @@ from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import coerce_default, nextval_sequence, nextval_text
+from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
 from argosy.sql.statements.definition.sequences import create_owned_sequence
@@ -59,10 +61,12 @@ def with_default(column: Column, default: Any, text: str, state: TransactionStat
         yield from require_sequence(sequence, Schema(caching=False), state.transaction)
         text = nextval_text(sequence)
         default = parse_stored_expression(text)
-    value = coerce_default(column, ClauseBinder(context, Scope()).bind(default), location)
+    value = coerce_default(
+        column, ClauseBinder(context, Scope()).bind(resolve_default(default, column.declared)), location
+    )
     if not context.extra_params:
         constant = encode_constant(column.type, compile_scalar(value)(()))
-        source = text if constant and postgres_source(text) else ""
+        source = text if constant and postgres_source(text) and not is_enum(column.declared) else ""
         return replace(column, default=constant, default_text="", default_source=source)
     return replace(column, default=b"", default_text=text, default_source="")
 

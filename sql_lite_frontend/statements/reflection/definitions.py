@@ -5,6 +5,7 @@ from dataclasses import replace
 from itertools import takewhile
 
 from argosy.sql.base.declared import POSTGRES_SPELLINGS
+from argosy.sql.base.enums import ENUM_SPELLING, EnumType
 from argosy.sql.base.types import Type
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.defaults import default_sequence
@@ -215,6 +216,13 @@ def view_statements(view: View) -> list[str]:
         *_comment(f"VIEW {name}", view.comment),
         *_column_comments(view),
     ]
+
+
+def enum_statement(enum: EnumType) -> str:
+    """Return the statement that creates an enum type. The dumps of two tables can share a type, so it may exist."""
+    labels, comment = ", ".join(map(format_literal, enum.labels)), enum.comment and format_literal(enum.comment)
+    head = f"CREATE {ENUM_SPELLING} IF NOT EXISTS {quote_identifier(enum.name)}"
+    return f"{head} ({labels}){comment and f' COMMENT {comment}'}"
 
 
 # -- Comments --------------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import load_tables
@@ -19,6 +20,7 @@ from argosy.sql.parser.schema import changes
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import to_client_type
 from argosy.sql.planner.select import plan_query
+from argosy.sql.planner.stored.enums import references_in, resolve_enums, resolve_parameters
 from argosy.sql.planner.stored.views import expand_views, find_nodes, load_views, parse_view_query
 from argosy.sql.planner.subquery import PlanContext, QueryPlan
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
@@ -188,6 +190,9 @@ def bind_query(
 ) -> Coro[tuple[QueryPlan, Meaning]]:
     """Return the plan of a query before it is optimized, and its meaning."""
     query = expand_views(query, (yield from load_views(query, context.schema, context.transaction)))
+    if references_in(query) or any(is_enum(each.declared) for each in param_types):
+        enums = yield from context.schema.enums(context.transaction)
+        query, param_types = resolve_enums(query, enums), resolve_parameters(param_types, enums)
     planning = PlanContext(
         (yield from load_tables(query, context.schema, context.transaction)), param_types, positions or {}, plan_query
     )

@@ -15,7 +15,7 @@ from argosy.sql.planner.system.listing import Routine
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES
-from argosy.sql.system.types import format_type, parse_type
+from argosy.sql.system.types import format_type, oid_of, parse_enum_name, parse_type
 
 
 class AliasType(NamedTuple):
@@ -40,6 +40,10 @@ def _relation_name(context: SystemContext, oid: int) -> str | None:
 def _type_oid(context: SystemContext, text: str) -> int | None:
     if (found := parse_type(text)) is not None:
         return found[0].oid
+    if (named := parse_enum_name(text)) is not None:
+        for each in sorted(context.objects.types.values(), key=lambda each: each.oid):
+            if each.name == named[0]:
+                return each.array.oid if named[1] else each.oid
     with suppress(SqlError):  # The name of a type can have brackets, which that of a table cannot.
         schema, name = parse_name(text)
         relation = context.objects.find(schema or PUBLIC, name)
@@ -48,9 +52,11 @@ def _type_oid(context: SystemContext, text: str) -> int | None:
 
 
 def type_name(context: SystemContext, oid: int, modifier: int | None = None) -> str | None:
-    """Return the name of a built-in type or of a table's row type, or None if there is no such type."""
+    """Return the name of a type, which may be a table's row type, or None if there is no such type."""
     if oid in TYPES_BY_OID:
         return format_type(oid, modifier)
+    if oid in context.objects.types:
+        return format_type(oid_of(context.objects.types[oid], context.qualifies_names))
     relation = context.objects.row_types.get(oid)
     return None if relation is None else relation.text(context.qualifies_names)
 

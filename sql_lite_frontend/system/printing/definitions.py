@@ -29,6 +29,7 @@ from argosy.sql.system.printing.expressions import (
     relation_literal,
 )
 from argosy.sql.system.printing.fragments import ATOM, CALL, PLAIN, Fragment, Style
+from argosy.sql.system.types import type_key
 
 _ENVIRONMENT = Parameter(0, Type.NULL, False)  # Expressions are bound only for their types, and never evaluated.
 
@@ -53,9 +54,9 @@ def used_columns(table: Relation, stored: str) -> tuple[int, ...]:
 
 def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) -> str:
     """Return the default of a column, or the expression that generates it."""
-    column = attribute.column
+    column, type_oid = attribute.column, type_key(attribute.column, style.qualified)[0]
     if stored := column.generated or column.default_text or column.default_source:
-        return print_expression(table, stored, style, attribute.type_oid).text
+        return print_expression(table, stored, style, type_oid).text
     if column.identity:
         return f"nextval({relation_literal(PUBLIC, column.sequence, style.qualified)})"
     value = column_default(column).value
@@ -64,7 +65,7 @@ def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) ->
         value = Decimal(text_encoder(column)(value)) if isinstance(value, float) else value
         value = int(value) if int(value.as_tuple().exponent) >= 0 and abs(value) < 1 << 63 else value
         return constant_text(value, number_oid(value))
-    return constant_text(value, number_oid(value) if type(value) is int else attribute.type_oid, style=style)
+    return constant_text(value, number_oid(value) if type(value) is int else type_oid, style=style)
 
 
 def check_text(constraint: Constraint, style: Style = PLAIN) -> str:

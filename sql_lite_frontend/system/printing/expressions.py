@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 from datetime import UTC
 from typing import Any
 
+from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_decoder
-from argosy.sql.base.postgres.types import type_of_oid
 from argosy.sql.base.system.names import parse_name, quote_name, quote_text
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
@@ -29,7 +29,7 @@ from argosy.sql.system.printing.fragments import (
     Style,
     operand,
 )
-from argosy.sql.system.types import OIDS, array_oid, element_oid, format_type, type_key
+from argosy.sql.system.types import OIDS, array_oid, element_oid, find_type, format_type, type_key
 
 BOOL, TEXT, VARCHAR, BPCHAR, REGCLASS = (OIDS[each] for each in ("bool", "text", "varchar", "bpchar", "regclass"))
 NUMBERS = INT2, INT4, INT8, NUMERIC, FLOAT4, FLOAT8 = tuple(
@@ -58,7 +58,7 @@ def constant_text(value: Any, type_oid: int, modifier: int = -1, style: Style = 
         return f"NULL::{name}"
     if type_oid == BOOL:
         return "true" if value else "false"
-    text = style.encoder(type_of_oid(type_oid))(value)
+    text = style.encoder(find_type(type_oid).info)(value)
     is_bare = text[:1].isdigit() and (type_oid == INT4 or (type_oid == NUMERIC and "." in text and modifier < 0))
     return text if is_bare else f"{quote_text(text)}::{name}"
 
@@ -100,6 +100,8 @@ class ExpressionPrinter:
             case ast.Column(_, name):
                 is_keyword = name in KEYWORDS and self._binder.scope.try_resolve(node) is None
                 return Fragment(name.upper() if is_keyword else quote_name(name), ATOM, self._type_of(node))
+            case ast.Cast() if is_enum(node.declared):
+                return self._coerce(self._node(node.argument), self._type_of(node))
             case ast.Cast():
                 return self._coerce(self._node(node.argument), *type_key(node))
             case ast.Call(name):
@@ -113,7 +115,7 @@ class ExpressionPrinter:
             bound = self._binder.bind(node)
         except SqlError:
             return 0
-        return type_key(bound)[0]
+        return type_key(bound, self._style.qualified)[0]
 
     def _group(self, text: str, kind: str, type_oid: int = BOOL) -> Fragment:
         return Fragment(text if self._pretty else f"({text})", kind, type_oid)
@@ -282,7 +284,7 @@ def _literal_text(text: str, type_oid: int, modifier: int, style: Style) -> str:
     if format_type(type_oid, -1).startswith("reg") or type_oid == BPCHAR:
         return written
     try:
-        return constant_text(text_decoder(type_of_oid(type_oid), UTC)(text), type_oid, modifier, style)
+        return constant_text(text_decoder(find_type(type_oid).info, UTC)(text), type_oid, modifier, style)
     except SqlError:
         return written
 

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from functools import cache
 
 from argosy.sql.base.arrays import vector
-from argosy.sql.base.postgres.types import PG_TYPES
+from argosy.sql.base.postgres.types import PG_TYPES, PgType
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
-from argosy.sql.base.system.relations import PG_CATALOG
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.planner.system.listing import builtin_casts
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
@@ -25,6 +25,8 @@ def _function(name: str) -> NamedOid:
 @rows_of("pg_type")
 def _types(context: SystemContext) -> Iterator[Row]:
     yield from _builtin_types()
+    for each in context.objects.types.values():
+        yield dict(_type_row(each), typnamespace=NAMESPACES[PUBLIC])
     record = next(each for each in _builtin_types() if each["typname"] == "record")
     for oid, relation in context.objects.row_types.items():
         yield dict(
@@ -35,19 +37,20 @@ def _types(context: SystemContext) -> Iterator[Row]:
 
 @cache
 def _builtin_types() -> list[Row]:
+    return list(map(_type_row, PG_TYPES))
+
+
+def _type_row(kind: PgType) -> Row:
     names = ("typinput", "typoutput", "typreceive", "typsend")
-    return [
-        dict(
-            zip(names, map(_function, builtins.type_functions(each)), strict=True),
-            oid=each.oid, typname=each.name, typnamespace=NAMESPACE, typowner=OWNER_OID, typlen=each.length,
-            typbyval=each.by_value, typtype=each.kind, typcategory=each.category, typispreferred=each.preferred,
-            typisdefined=True, typdelim=";" if (each.element or each).name == "box" else ",",
-            typsubscript=_function("array_subscript_handler") if each.element else named_oid(0, None),
-            typelem=each.element.oid if each.element else 0, typarray=each.array_oid, typalign=each.alignment,
-            typstorage=each.storage, typtypmod=-1, typcollation=each.collation,
-        )
-        for each in PG_TYPES
-    ]  # fmt: skip
+    return dict(
+        zip(names, map(_function, builtins.type_functions(kind)), strict=True),
+        oid=kind.oid, typname=kind.name, typnamespace=NAMESPACE, typowner=OWNER_OID, typlen=kind.length,
+        typbyval=kind.by_value, typtype=kind.kind, typcategory=kind.category, typispreferred=kind.preferred,
+        typisdefined=True, typdelim=";" if (kind.element or kind).name == "box" else ",",
+        typsubscript=_function("array_subscript_handler") if kind.element else named_oid(0, None),
+        typelem=kind.element.oid if kind.element else 0, typarray=kind.array_oid, typalign=kind.alignment,
+        typstorage=kind.storage, typtypmod=-1, typcollation=kind.collation,
+    )  # fmt: skip
 
 
 @rows_of("pg_proc")

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from argosy.sql.base.arrays import Array, vector
-from argosy.sql.base.postgres.types import TYPES_BY_OID
+from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
@@ -22,11 +22,11 @@ from argosy.sql.system.objects import (
 )
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows.registry import Row, rows_of
-from argosy.sql.system.types import OIDS
+from argosy.sql.system.types import OIDS, find_type
 
-PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE = (
+PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTENSION = (
     system_relations()[PG_CATALOG, f"pg_{each}"].oid
-    for each in ("class", "constraint", "attrdef", "namespace", "rewrite")
+    for each in ("class", "constraint", "attrdef", "namespace", "rewrite", "type", "extension")
 )
 ACTION_CODES = {"no action": "a", "restrict": "r", "cascade": "c", "set null": "n", "set default": "d"}
 DESCENDING = 3  # the indoption of DESC, which includes NULLS FIRST
@@ -78,9 +78,9 @@ def _attributes(context: SystemContext) -> Iterator[Row]:
         for number, column, type_oid, modifier in (
             index_attributes(relation) if relation.kind == "i" else relation.attributes
         ):
-            kind = TYPES_BY_OID[type_oid]
+            kind = find_type(type_oid)
             yield dict(
-                attrelid=relation.oid, attname=column.name, atttypid=type_oid, attlen=kind.length, attnum=number,
+                attrelid=relation.oid, attname=column.name, atttypid=kind.oid, attlen=kind.length, attnum=number,
                 attcacheoff=-1, atttypmod=modifier, attndims=int(kind.element is not None), attbyval=kind.by_value,
                 attalign=kind.alignment, attstorage=kind.storage, attnotnull=column.not_null and relation.kind != "i",
                 atthasdef=(relation, number) in with_default, attidentity=identity_code(column) if is_table else "",
@@ -107,7 +107,7 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
                 indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
                 indisunique=index.unique, indisprimary=index.is_primary, indimmediate=True, indisready=True,
                 indisvalid=not index.building, indislive=True, indkey=vector(numbers),
-                indcollation=vector([TYPES_BY_OID[oid].collation for oid in types]),
+                indcollation=vector([find_type(oid).collation for oid in types]),
                 indclass=vector([operator_class(oid) for oid in types]),
                 indoption=vector([DESCENDING * (offset in index.descending) for offset in range(len(types))]),
                 indexprs=node_tree("KEYS", each.oid) if index.expressions else None,
@@ -163,6 +163,11 @@ def _descriptions(context: SystemContext) -> Iterator[Row]:
         for number, comment in ((0, each.comment), *((column.number, column.column.comment) for column in columns)):
             if comment:
                 yield dict(objoid=each.oid, classoid=PG_CLASS, objsubid=number, description=comment)
+    for oid, enum in context.objects.enums.items():
+        if enum.comment:
+            yield dict(objoid=oid, classoid=PG_TYPE, description=enum.comment)
+    for name in context.objects.extensions:
+        yield dict(objoid=EXTENSIONS[name].oid, classoid=PG_EXTENSION, description=EXTENSIONS[name].description)
     for constraint in context.objects.constraints.values():
         if constraint.comment:
             yield dict(objoid=constraint.oid, classoid=PG_CONSTRAINT, description=constraint.comment)
@@ -171,8 +176,18 @@ def _descriptions(context: SystemContext) -> Iterator[Row]:
 @rows_of("pg_depend")
 def _dependencies(context: SystemContext) -> Iterator[Row]:
     names = ("classid", "objid", "refclassid", "refobjid", "refobjsubid", "deptype")
-    for each in (*_relation_dependencies(context.objects), *_member_dependencies(context.objects)):
-        yield dict(zip(names, each, strict=True))
+    for source in (_relation_dependencies, _member_dependencies, _type_dependencies):
+        yield from (dict(zip(names, each, strict=True)) for each in source(context.objects))
+
+
+def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
+    for oid in objects.enums:
+        yield PG_TYPE, oid, PG_NAMESPACE, NAMESPACES[PUBLIC], 0, "n"
+        yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
+    for relation in (*objects.tables, *objects.views):
+        for each in relation.attributes:
+            if each.type_oid in objects.types:
+                yield PG_CLASS, relation.oid, PG_TYPE, int(each.type_oid), 0, "n"
 
 
 def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from argosy.sql.base.postgres.types import TYPES_BY_OID
+from argosy.sql.base.postgres.types import TYPES_BY_OID, PgType
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.system import builtins, types
 from argosy.sql.system.context import SystemContext
@@ -34,10 +34,15 @@ def _tables_and_views(context: SystemContext) -> list[Relation]:
     return [each for each in context.objects.relations.values() if each.kind in "rv"]
 
 
+def _type_names(context: SystemContext, kind: PgType) -> dict[str, Any]:
+    is_builtin = kind.oid in TYPES_BY_OID
+    data_type = "ARRAY" if kind.element else kind.sql_name if is_builtin else "USER-DEFINED"
+    return dict(_named(context, "udt", kind.name, PG_CATALOG if is_builtin else PUBLIC), data_type=data_type)
+
+
 def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[str, Any]:
-    kind = TYPES_BY_OID[oid]
     return dict(
-        _named(context, "udt", kind.name, PG_CATALOG), data_type="ARRAY" if kind.element else kind.sql_name,
+        _type_names(context, types.find_type(oid)),
         character_maximum_length=types.character_length(oid, modifier),
         character_octet_length=types.octet_length(oid, modifier),
         numeric_precision=types.numeric_precision(oid, modifier), numeric_scale=types.numeric_scale(oid, modifier),
@@ -117,12 +122,10 @@ def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Any]:
 def _element_types(context: SystemContext) -> Iterator[Row]:
     for relation in _tables_and_views(context):
         for each in relation.attributes:
-            if element := TYPES_BY_OID[each.type_oid].element:
+            if element := types.find_type(each.type_oid).element:
                 yield dict(
-                    _named(context, "object", relation.name, relation.schema)
-                    | _named(context, "udt", element.name, PG_CATALOG),
-                    object_type="TABLE", collection_type_identifier=str(each.number), data_type=element.sql_name,
-                    dtd_identifier=f"a{each.number}",
+                    _named(context, "object", relation.name, relation.schema) | _type_names(context, element),
+                    object_type="TABLE", collection_type_identifier=str(each.number), dtd_identifier=f"a{each.number}",
                 )  # fmt: skip
 
 

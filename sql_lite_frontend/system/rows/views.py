@@ -9,6 +9,7 @@ from argosy.sql.base.system.named_oid import named_oid
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, UTF8
 from argosy.sql.system.context import SystemContext
+from argosy.sql.system.functions.lookup import to_alias
 from argosy.sql.system.objects import DATABASE_OID, OWNER_OID
 from argosy.sql.system.printing.definitions import index_definition, view_definition
 from argosy.sql.system.rows.registry import Lifetime, Row, rows_of
@@ -142,7 +143,7 @@ def _settings(context: SystemContext) -> Iterator[Row]:
 def _prepared_statements(context: SystemContext) -> Iterator[Row]:
     for each in context.backend.prepared():
         lists = (name for name in ("parameter_types", "result_types") if each.get(name) is not None)
-        yield {**each, **{name: Array(named_oid(oid, format_type(oid)) for oid in each[name]) for name in lists}}
+        yield {**each, **{name: Array(to_alias("regtype", context, oid) for oid in each[name]) for name in lists}}
 
 
 @rows_of("pg_cursors", Lifetime.STATEMENT)

@@ -5,6 +5,7 @@ tables.py       CREATE TABLE, and the columns and constraints that ALTER TABLE s
 alterations.py  ALTER TABLE and RENAME
 indexes.py      CREATE INDEX
 sequences.py    sequences and their options
+types.py        enum types and extensions
 source.py       the text of the expressions and queries that the catalog stores
 tokens.py       where that text ends
 names.py        names of objects

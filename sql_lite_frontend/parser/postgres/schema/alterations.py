@@ -10,8 +10,10 @@ from argosy.sql.parser.postgres.schema.names import object_kind, relation
 from argosy.sql.parser.postgres.schema.sequences import sequence_options
 from argosy.sql.parser.postgres.schema.tables import IDENTITY_KINDS, TableElements, typed_column
 from argosy.sql.parser.postgres.schema.tokens import Tokens, after, items, tokens_of
+from argosy.sql.parser.postgres.schema.types import type_name
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema.types import AlterEnum
 
 # These concern PostgreSQL's owners, physical layout and statistics, or turn off what Argosy does not have.
 NO_EFFECT = frozenset(
@@ -100,6 +102,8 @@ def rename(translator: Translator, node: Node) -> tuple[Any, str]:
     renamed = object_kind(node["renameType"])
     kind = {"column": object_kind(node["relationType"]), "constraint": "table"}.get(renamed, renamed)
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if renamed == "type":
+        return AlterEnum(type_name(translator, node["object"]), new_name=node["newname"]), tag
     if kind not in ("table", "view", "index", "sequence"):
         raise unsupported(f"{tag} … RENAME")
     target = relation(translator, node["relation"])

@@ -7,7 +7,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
-from argosy.sql.parser.postgres.schema import source
+from argosy.sql.parser.postgres.schema import source, types
 from argosy.sql.parser.postgres.schema.alterations import alter_table, rename
 from argosy.sql.parser.postgres.schema.indexes import create_index
 from argosy.sql.parser.postgres.schema.names import columns, dotted_relation, object_kind, relation
@@ -43,6 +43,8 @@ def _drop(translator: Translator, node: Node) -> tuple[Any, str]:
     tag, cascade = f"DROP {kind.upper()}", node["behavior"] == "DROP_CASCADE"
     if kind in ABSENT_KINDS and if_exists:
         return changes.NoChange(f"{kind} does not exist, skipping"), tag
+    if kind in ("type", "extension"):
+        return types.drop(translator, node), tag
     if kind not in ("table", "view", "index", "sequence"):
         raise unsupported(tag)
     names = tuple(dotted_relation(translator, strings(each["List"]["items"])) for each in node["objects"])
@@ -58,6 +60,8 @@ def _truncate(translator: Translator, node: Node) -> tuple[Any, str]:
 
 def _comment(translator: Translator, node: Node) -> tuple[Any, str]:
     kind = object_kind(node["objtype"])
+    if kind in ("type", "extension"):
+        return types.comment(translator, node), "COMMENT"
     if kind not in ("table", "view", "index", "sequence", "column", "constraint"):
         raise unsupported(f"COMMENT ON {kind.upper()}")
     parts = list(strings(node["object"]["List"]["items"]))
@@ -78,9 +82,13 @@ def _create_schema(_: Translator, node: Node) -> tuple[Any, str]:
 
 # Maps the parser's name for a statement to the function that returns its AST and its command tag.
 SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], tuple[Any, str]]] = {
+    "AlterEnumStmt": types.alter_enum,
+    "AlterOwnerStmt": types.alter_owner,
     "AlterSeqStmt": alter_sequence,
     "AlterTableStmt": alter_table,
     "CommentStmt": _comment,
+    "CreateEnumStmt": types.create_enum,
+    "CreateExtensionStmt": types.create_extension,
     "CreateSchemaStmt": _create_schema,
     "CreateSeqStmt": create_sequence,
     "CreateStmt": create_table,

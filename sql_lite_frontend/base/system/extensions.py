@@ -1,0 +1,18 @@
+"""The extensions that CREATE EXTENSION accepts. Their descriptions say what Argosy has of each."""
+
+from typing import NamedTuple
+
+
+class Extension(NamedTuple):
+    """An extension, with the OID that it has once it is created."""
+
+    oid: int
+    version: str
+    description: str
+
+
+EXTENSIONS = {
+    "pgcrypto": Extension(16390, "1.3", "digest, hmac, gen_random_bytes and gen_random_uuid"),
+    "plpgsql": Extension(16391, "1.0", "accepted for dumps and migrations; functions cannot be created"),
+    "uuid-ossp": Extension(16392, "1.1", "UUIDs of versions 3, 4 and 5"),
+}

@@ -1,0 +1,91 @@
+"""The AST of the statements on enum types and extensions, and the two that Argosy's dialect needs for dumps."""
+
+from dataclasses import dataclass
+
+from argosy.sql.parser.schema.alter_table import read_cascade
+from argosy.sql.parser.tokens import TokenReader
+
+
+@dataclass(frozen=True, slots=True)
+class CreateEnum:
+    """CREATE TYPE ... AS ENUM."""
+
+    name: str
+    labels: tuple[str, ...]
+    if_not_exists: bool = False
+    comment: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class AddLabel:
+    """ADD VALUE. Without a `neighbor`, the label comes last."""
+
+    label: str
+    neighbor: str | None
+    after: bool
+    if_not_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RenameLabel:
+    """RENAME VALUE."""
+
+    old: str
+    label: str
+
+
+@dataclass(frozen=True, slots=True)
+class AlterEnum:
+    """ALTER TYPE or COMMENT ON TYPE. At most one field besides `name` is set."""
+
+    name: str
+    action: AddLabel | RenameLabel | None = None
+    new_name: str = ""
+    comment: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DropEnum:
+    """DROP TYPE."""
+
+    names: tuple[str, ...]
+    if_exists: bool
+    cascade: bool
+
+
+@dataclass(frozen=True, slots=True)
+class CreateExtension:
+    """CREATE EXTENSION."""
+
+    name: str
+    if_not_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DropExtension:
+    """DROP EXTENSION."""
+
+    names: tuple[str, ...]
+    if_exists: bool
+
+
+TypeChange = CreateEnum | AlterEnum | DropEnum | CreateExtension | DropExtension
+
+
+def parse_create_enum(reader: TokenReader) -> CreateEnum:
+    """Parse what follows CREATE PG_ENUM. In this dialect, CREATE TYPE defines a type for one script only."""
+    if_not_exists, name = reader.accept("IF", "NOT", "EXISTS"), reader.table_name().name
+    labels = () if reader.accept("(", ")") else reader.bracketed(lambda: _string(reader))
+    return CreateEnum(name, labels, if_not_exists, _string(reader) if reader.accept("COMMENT") else "")
+
+
+def _string(reader: TokenReader) -> str:
+    if (text := reader.string()) is None:
+        raise reader.error("expected a string")
+    return text
+
+
+def parse_drop_enum(reader: TokenReader) -> DropEnum:
+    """Parse what follows DROP PG_ENUM."""
+    if_exists, names = reader.accept("IF", "EXISTS"), reader.separated(reader.table_name)
+    return DropEnum(tuple(each.name for each in names), if_exists, read_cascade(reader))

@@ -1,0 +1,60 @@
+"""The functions of enum types, and the choice among enum values, which follows the order of the labels."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.enums import is_enum, label_position, parse_enum, unresolved_error
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Expression, Operation
+from argosy.sql.parser import ast
+from argosy.sql.planner.postgres.calls import bind_postgres_call
+from argosy.sql.planner.postgres.casts import unify
+from argosy.sql.planner.postgres.ordering import in_sort_order, label_at
+from argosy.sql.planner.postgres.registry import Arguments, Site, form
+
+
+def resolve_from_columns(node: ast.Cast, columns: Iterable[Expression]) -> ast.Cast:
+    """Resolve a cast to an enum type that one of the columns has. Raises `UnresolvedTypeError` for any other."""
+    wanted = parse_enum(node.declared)
+    for each in columns:
+        if is_enum(each.declared) and not wanted.id and parse_enum(each.declared).name == wanted.name:
+            return replace(node, declared=each.declared)
+    raise unresolved_error(node.declared)
+
+
+def _has_enum(args: Arguments) -> bool:
+    return any(is_enum(each.declared) for each in args)
+
+
+@form("least", "greatest")
+def _extreme(args: Arguments, site: Site) -> Expression | None:
+    if not _has_enum(args):
+        return None
+    values, result = unify(args, replace(site, name=site.name.upper()))
+    return label_at(bind_postgres_call(site.name, tuple(map(in_sort_order, values)), site), result.declared)
+
+
+@form("enum_first", "enum_last", "enum_range")
+def _labels(args: Arguments, site: Site) -> Expression | None:
+    """Bind a function that lists labels. With one argument, only its type matters."""
+    if not _has_enum(args) or len(args) > 1 + (site.name == "enum_range") or any(each.type.element for each in args):
+        return None
+    values, (_, _, declared) = unify(args, site)
+    enum, find = parse_enum(declared), label_position(declared)
+    labels = enum.labels or ()
+
+    def between(first: str | None, last: str | None) -> Array:
+        return Array(labels[0 if first is None else find(first) : None if last is None else find(last) + 1])
+
+    def end(_: str | None) -> str:
+        if not labels:
+            raise SqlError("55000", f"enum {enum.name} contains no values")
+        return labels[0 if site.name == "enum_first" else -1]
+
+    name = f"{site.name} {enum.name}"
+    if site.name != "enum_range":
+        return Operation(name, values, Type.TEXT, False, end, strict=False, declared=declared)
+    compute = between if len(values) == 2 else lambda _: Array(labels)
+    return Operation(name, values, Type.TEXT_ARRAY, False, compute, strict=False, declared=declared)

@@ -1,0 +1,76 @@
+"""The resolution of references to enum types (sql_lite_frontend/base/enums.py) in ASTs and in parameter types."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.enums import DeclaredEnum, EnumType, is_enum, is_reference, parse_enum
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema import changes
+from argosy.sql.planner.stored.views import find_nodes, rewrite
+
+
+def find_enum(declared: str, enums: Iterable[EnumType]) -> EnumType:
+    """Return the type that a reference stands for. Raises 42704."""
+    wanted = parse_enum(declared)
+    for each in enums:
+        if each.id == wanted.id or (not wanted.id and each.name == wanted.name):
+            return each
+    subject = f'"{wanted.name[:63]}"' if wanted.name else "of a parameter"
+    raise SqlError("42704", f"type {subject} does not exist", wanted.location)
+
+
+def references_in(node: Any) -> list[str]:
+    """Return the references in the casts and the column definitions of an AST."""
+    typed = (*find_nodes(node, ast.Cast), *find_nodes(node, ast.ColumnDef))
+    return [each.declared for each in typed if is_reference(each.declared)]
+
+
+def named_enums(node: Any) -> list[DeclaredEnum]:
+    """Return the names and the locations of the enum types in an AST."""
+    return list(map(parse_enum, references_in(node)))
+
+
+def resolve_enums(statement: Any, enums: Sequence[EnumType]) -> Any:
+    """Return the AST with the types in place of its references. Raises 42704.
+
+    The expressions that a table stores keep theirs. They are bound as they will be later, without the catalog.
+    """
+
+    def resolve(node: Any) -> Any:
+        if isinstance(node, ast.CheckDef | changes.CreateIndex | changes.SetDefault):
+            return node
+        if not isinstance(node, ast.Cast | ast.ColumnDef):
+            return None
+        typed = (
+            replace(node, declared=find_enum(node.declared, enums).declared) if is_reference(node.declared) else node
+        )
+        return typed if isinstance(typed, ast.ColumnDef) else replace(typed, argument=rewrite(typed.argument, resolve))
+
+    for each in references_in(statement):
+        find_enum(each, enums)
+    return rewrite(statement, resolve)
+
+
+def resolve_parameters(types: Sequence[TypeInfo], enums: Sequence[EnumType]) -> tuple[TypeInfo, ...]:
+    """Return the types of parameters with the present definitions of their enum types. Raises 42704."""
+    return tuple(
+        each._replace(declared=find_enum(each.declared, enums).declared) if is_enum(each.declared) else each
+        for each in types
+    )
+
+
+def resolve_default(default: Any, declared: str) -> Any:
+    """Return the AST of a default with its casts to the column's own type resolved, if that is an enum type."""
+    if not is_enum(declared):
+        return default
+
+    def resolve(node: Any) -> Any:
+        if not isinstance(node, ast.Cast) or not is_reference(node.declared):
+            return None
+        is_own = parse_enum(node.declared).name == parse_enum(declared).name
+        return replace(node, declared=declared, argument=rewrite(node.argument, resolve)) if is_own else None
+
+    return rewrite(default, resolve)

@@ -1,0 +1,171 @@
+"""CREATE, ALTER and DROP TYPE for enum types. Only RENAME VALUE has to touch rows, because they hold the labels."""
+
+from dataclasses import replace
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.arrays import elementwise
+from argosy.sql.base.declared import NAME_BYTES_MAX
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.enums import EnumType, enum_reference
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.postgres.types import is_builtin_type
+from argosy.sql.base.types import Type
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema.types import AddLabel, AlterEnum, CreateEnum, DropEnum, RenameLabel
+from argosy.sql.planner.columns import column_default
+from argosy.sql.planner.stored.enums import find_enum
+from argosy.sql.statements.alter.columns import drop_column
+from argosy.sql.statements.alter.rewrite import rewrite_table
+from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
+from argosy.sql.statements.schema.context import SchemaContext, dependency_error
+from argosy.sql.statements.schema.views import drop_view
+from argosy.sql.statements.types.uses import has_type, mentions_label, updated_table, updated_view, uses_type
+from argosy.sql.storage.catalog import Column, Table, View, all_tables, all_views
+from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
+from argosy.sql.storage.descriptor_encoding import encode_descriptor
+from argosy.sql.storage.key_encoding import enum_key
+from argosy.sql.storage.row_decoder import encode_constant
+
+DEFINITION_BYTES_MAX = 32 << 10  # Each column of the type holds a copy of the definition.
+
+
+def create_enum(context: SchemaContext, statement: CreateEnum) -> Coro[None]:
+    """Execute CREATE TYPE ... AS ENUM. Raises 42710, 42602, 23505 or 54000."""
+    if statement.if_not_exists and (yield from context.transaction.get(enum_key(statement.name))):
+        return
+    yield from _require_unused(context, statement.name)
+    if len(set(statement.labels)) < len(statement.labels):
+        raise SqlError("23505", f'enum type "{statement.name}" lists a label twice')
+    type_id = yield from allocate_id(context.transaction)
+    _put(context, EnumType(type_id, statement.name, statement.labels, statement.comment))
+
+
+def _require_unused(context: SchemaContext, name: str) -> Coro[None]:
+    transaction = context.transaction
+    is_taken = is_builtin_type(name) or (yield from transaction.get(enum_key(name)))
+    if is_taken or (yield from context.schema.kind_of(transaction, name)):
+        raise SqlError("42710", f'type "{name}" already exists')
+
+
+def _put(context: SchemaContext, enum: EnumType) -> None:
+    for each in enum.labels:
+        if len(each.encode()) > NAME_BYTES_MAX:
+            hint = f"a label can have at most {NAME_BYTES_MAX} bytes"
+            raise SqlError("42602", f'invalid enum label "{each[:80]}"', hint=hint)
+    if len(enum.declared.encode()) > DEFINITION_BYTES_MAX:
+        message = f"the labels of an enum type can take at most {DEFINITION_BYTES_MAX} bytes"
+        raise SqlError("54000", message, hint="keep them in a table, and reference that with a foreign key")
+    if len(enum.comment.encode()) > COMMENT_BYTES_MAX:
+        raise SqlError("54000", f"a comment can have at most {COMMENT_BYTES_MAX} bytes")
+    context.transaction.put(enum_key(enum.name), encode_descriptor(enum))
+    bump_catalog_version(context.transaction, context.rng)
+
+
+def _find(context: SchemaContext, name: str) -> Coro[EnumType]:
+    return find_enum(enum_reference(name), (yield from context.schema.enums(context.transaction)))
+
+
+def _users(context: SchemaContext, enum: EnumType) -> Coro[tuple[list[Table], list[View]]]:
+    tables, views = (yield from all_tables(context.transaction)), (yield from all_views(context.transaction))
+    return [each for each in tables if uses_type(each, enum)], [each for each in views if uses_type(each, enum)]
+
+
+def alter_enum(context: SchemaContext, statement: AlterEnum) -> Coro[None]:
+    """Execute ALTER TYPE or COMMENT ON TYPE. Raises 42704, 42710, 22023 and others."""
+    old = yield from _find(context, statement.name)
+    action = statement.action
+    new = old if statement.comment is None else replace(old, comment=statement.comment)
+    if statement.new_name:
+        yield from _require_unused(context, statement.new_name)
+        context.transaction.delete(enum_key(old.name))
+        new = replace(old, name=statement.new_name)
+    elif isinstance(action, AddLabel) and action.if_not_exists and action.label in old.labels:
+        context.state.session.notify(f'enum label "{action.label}" already exists, skipping', "42710")
+    elif action is not None:
+        new = replace(old, labels=_changed_labels(old.labels, action))
+    if new == old:
+        return
+    tables, views = yield from _users(context, old)
+    if isinstance(action, RenameLabel):
+        yield from _require_unmentioned(context, old, action.old, tables, views)
+    _put(context, new)
+    for view in views:
+        put_view(updated_view(view, old, new), context.transaction, context.rng)
+    for table in tables:
+        if isinstance(action, RenameLabel):
+            yield from _relabel_rows(context, table, updated_table(table, old, new), new, action)
+        else:
+            context.save(table, updated_table(table, old, new))
+
+
+def _changed_labels(labels: tuple[str, ...], action: AddLabel | RenameLabel) -> tuple[str, ...]:
+    existing = action.old if isinstance(action, RenameLabel) else action.neighbor
+    if existing is not None and existing not in labels:
+        raise SqlError("22023", f'"{existing[:80]}" is not an existing enum label')
+    if action.label in labels:
+        raise SqlError("42710", f'enum label "{action.label}" already exists')
+    if isinstance(action, RenameLabel):
+        return tuple(action.label if each == existing else each for each in labels)
+    position = len(labels) if existing is None else labels.index(existing) + action.after
+    return (*labels[:position], action.label, *labels[position:])
+
+
+def _require_unmentioned(
+    context: SchemaContext, enum: EnumType, label: str, tables: list[Table], views: list[View]
+) -> Coro[None]:
+    """Raise 0A000 if a stored text has the label as a literal. Nothing shows whether it means the label or text."""
+    owners: list[Table | View] = [*tables, *views]
+    names = {each.name for each in owners}
+    owners += [each for each in (yield from all_views(context.transaction)) if names.intersection(each.dependencies)]
+    for each in owners:
+        if mentions_label(each, label):
+            message = f'renaming a label of type "{enum.name}" that the definition of {each.name} uses is not supported'
+            raise SqlError("0A000", message, hint="drop the view, constraint or index, and create it again afterwards")
+
+
+def _relabel_rows(context: SchemaContext, old: Table, new: Table, enum: EnumType, action: RenameLabel) -> Coro[Table]:
+    def with_default(column: Column) -> Column:
+        if not column.default or not has_type(column, enum):
+            return column
+        rename = elementwise(lambda each: action.label if each == action.old else each, column.type)
+        return replace(column, default=encode_constant(column.type, rename(column_default(column).value)))
+
+    values = {each.name: _relabeled(each, action) for each in new.columns if has_type(each, enum)}
+    return rewrite_table(context, old, replace(new, columns=tuple(map(with_default, new.columns))), values)
+
+
+def _relabeled(column: Column, action: RenameLabel) -> ast.Cast:
+    """Return the AST of a column's new value."""
+
+    def call(name: str, *arguments: Any) -> ast.Call:
+        return ast.Call(name, arguments, -1, dialect=Dialect.POSTGRES)
+
+    text = ast.Cast(ast.Column("", column.name), column.type, dialect=Dialect.POSTGRES)
+    old, new = ast.Constant(action.old, Type.TEXT), ast.Constant(action.label, Type.TEXT)
+    value = (
+        call("array_replace", text, old, new) if column.type.element else call("case", call("=", text, old), new, text)
+    )
+    return ast.Cast(value, column.type, declared=column.declared, dialect=Dialect.POSTGRES)
+
+
+def drop_enums(context: SchemaContext, statement: DropEnum) -> Coro[None]:
+    """Execute DROP TYPE. CASCADE drops the columns and the views that use it. Raises 42704 or 2BP01."""
+    for name in dict.fromkeys(statement.names):
+        if statement.if_exists and not (yield from context.transaction.get(enum_key(name))):
+            context.state.session.notify(f'type "{name}" does not exist, skipping')
+            continue
+        enum = yield from _find(context, name)
+        tables, views = yield from _users(context, enum)
+        if not statement.cascade and (tables or views):
+            dependent = f"table {tables[0].name}" if tables else f"view {views[0].name}"
+            raise dependency_error(f"drop type {name}", dependent, -1)
+        for view in views:
+            yield from drop_view(context, view.name)
+        for table in tables:
+            for column in [each for each in table.columns if has_type(each, enum)]:
+                drop = changes.DropMember("column", ast.Column("", column.name), True, True)
+                yield from drop_column(context, (yield from context.current(table)), drop)
+        context.transaction.delete(enum_key(name))
+        bump_catalog_version(context.transaction, context.rng)

@@ -1,0 +1,89 @@
+"""The uses of enum types in descriptors: as the type of a column, and by name in a stored text."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.enums import EnumType, is_enum, parse_enum
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
+from argosy.sql.parser.stored import postgres_source
+from argosy.sql.planner.stored.enums import named_enums
+from argosy.sql.planner.stored.expressions import parse_stored_expression
+from argosy.sql.planner.stored.views import find_nodes, parse_view_query
+from argosy.sql.statements.schema.source_text import rename_at
+from argosy.sql.storage.catalog import Column, Table, View
+
+
+def has_type(column: Column, enum: EnumType) -> bool:
+    """Return whether a column holds values of the type, or arrays of them."""
+    return is_enum(column.declared) and parse_enum(column.declared).id == enum.id
+
+
+def uses_type(owner: Table | View, enum: EnumType) -> bool:
+    """Return whether a table or a view depends on the type. A table's texts name only the types of its columns."""
+    return any(has_type(each, enum) for each in owner.columns) or (
+        isinstance(owner, View) and bool(_locations(owner.text, parse_view_query, enum.name))
+    )
+
+
+def _locations(text: str, parse: Callable[[str], Any], name: str) -> list[int]:
+    """Return the places where a stored text names a type. Only PostgreSQL's dialect can."""
+    return [each.location for each in named_enums(parse(text)) if each.name == name] if postgres_source(text) else []
+
+
+def _texts(table: Table) -> list[str]:
+    texts = [text for each in table.columns for text in (each.default_text, each.generated)]
+    texts += [each.text for each in table.checks]
+    texts += [text for each in table.indexes for text in (each.predicate, *(key.text for key in each.expressions))]
+    return list(filter(None, texts))
+
+
+def require_type_unnamed(table: Table, removed: Column, location: int) -> None:
+    """Raise 2BP01 if the table has lost its last column of an enum type that one of its expressions still names."""
+    if not is_enum(removed.declared) or any(each.declared == removed.declared for each in table.columns):
+        return
+    name = parse_enum(removed.declared).name
+    if any(_locations(each, parse_stored_expression, name) for each in _texts(table)):
+        message = f'an expression of table {table.name} casts to type "{name}", so it needs column {removed.name}'
+        raise SqlError("2BP01", message, location, "drop that constraint, index or default first")
+
+
+def mentions_label(owner: Table | View, label: str) -> bool:
+    """Return whether a literal in a stored text may be this label, or an array with it."""
+    trees = [parse_view_query(owner.text)] if isinstance(owner, View) else map(parse_stored_expression, _texts(owner))
+    texts = (each.value for tree in trees for each in find_nodes(tree, ast.Constant) if isinstance(each.value, str))
+    return any(each == label or ("{" in each and (label in each or "\\" in each)) for each in texts)
+
+
+def _renamed(text: str, parse: Callable[[str], Any], old: EnumType, new: EnumType) -> str:
+    locations = _locations(text, parse, old.name) if old.name != new.name else []
+    return rename_at(text, locations, new.name) if locations else text
+
+
+def _columns(owner: Table | View, new: EnumType) -> tuple[Column, ...]:
+    return tuple(replace(each, declared=new.declared) if has_type(each, new) else each for each in owner.columns)
+
+
+def updated_view(view: View, old: EnumType, new: EnumType) -> View:
+    """Return a view with the new definition of a type."""
+    return replace(view, columns=_columns(view, new), text=_renamed(view.text, parse_view_query, old, new))
+
+
+def updated_table(table: Table, old: EnumType, new: EnumType) -> Table:
+    """Return a table with the new definition of a type."""
+
+    def edit(part: Any, *fields: str) -> Any:
+        return replace(
+            part, **{each: _renamed(getattr(part, each), parse_stored_expression, old, new) for each in fields}
+        )
+
+    return replace(
+        table,
+        columns=tuple(edit(each, "default_text", "generated") for each in _columns(table, new)),
+        checks=tuple(edit(each, "text") for each in table.checks),
+        indexes=tuple(
+            replace(edit(each, "predicate"), expressions=tuple(edit(key, "text") for key in each.expressions))
+            for each in table.indexes
+        ),
+    )

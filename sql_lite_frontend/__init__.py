@@ -38,6 +38,7 @@ Sub-packages
     functions    scalar, date, JSON and aggregate functions, and exact decimal arithmetic
     planner      name resolution, type checking and the initial plan
     optimizer    plan rewrite rules and the join order
+    system       PostgreSQL's system catalog: the rows of pg_catalog and information_schema, and their functions
     executor     operators that read and write rows: joins, windows, recursion, spilling and foreign keys
     pushdown     the programs that nodes run for a scan; it needs neither the parser nor the planner
     storage      the catalog, counters, unpublished storage, and the encodings of keys, rows and index entries

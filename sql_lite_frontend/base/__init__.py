@@ -10,6 +10,7 @@ json_text.py   reading and writing of JSON
 lexical.py     unusual kinds of quoting
 limits.py      size limits and tuning constants, and the checks that run before parsing
 settings.py    the settings of SET and PRAGMA
+system/        the definitions of PostgreSQL's system tables and functions
 temporal.py    the text formats of dates and times, and time zones
 types.py       SQL types and their compatibility
 values.py      Python representation of values, casts and LIKE

@@ -18,5 +18,6 @@ write_buffer.py  buffering of a statement's changes, uniqueness checks and index
 upsert.py        ON CONFLICT
 references/      foreign keys
 generation/      generated keys, and the functions of sequences
+system/          PostgreSQL's system tables and functions
 transaction_state.py  the state of a session and its transaction, and savepoints
 """

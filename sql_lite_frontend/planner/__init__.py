@@ -15,4 +15,5 @@ uniform_values.py      the columns of a long VALUES list that one expression con
 columns.py             the rules for writing to columns
 check_constraints.py   CHECK constraints
 stored/                the SQL text in the catalog: defaults, index expressions and views
+system/                PostgreSQL's system tables and functions
 """

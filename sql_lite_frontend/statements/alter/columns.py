@@ -5,6 +5,7 @@ from dataclasses import replace
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.executor.generation.calls import SessionCalls
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import is_volatile
 from argosy.sql.parser import ast
@@ -21,7 +22,7 @@ from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import column_names
 from argosy.sql.statements.schema.views import drop_view, keep_meanings, meanings, views_using
 from argosy.sql.statements.types.uses import require_type_unnamed
-from argosy.sql.storage.catalog import Column, Table
+from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.row_decoder import encode_constant
 
 
@@ -36,7 +37,7 @@ def add_column(context: SchemaContext, table: Table, definition: ast.ColumnDef) 
         raise SqlError("0A000", "adding an AUTOINCREMENT column is not supported", definition.location, hint)
     before = yield from meanings(context, table.name)
     column = yield from build_column(table, definition, context.state, context.rng)
-    missing = _value_in_old_rows(context, column)
+    missing = yield from _value_in_old_rows(context, column)
     column = replace(column, id=table.next_column_id, missing=missing or b"")
     new = with_columns(table, (*visible, column, *table.columns[len(visible) :]))
     new = replace(new, next_column_id=column.id + 1)
@@ -51,7 +52,7 @@ def add_column(context: SchemaContext, table: Table, definition: ast.ColumnDef) 
     return new
 
 
-def _value_in_old_rows(context: SchemaContext, column: Column) -> bytes | None:
+def _value_in_old_rows(context: SchemaContext, column: Column) -> Coro[bytes | None]:
     """Return the encoded value of a new column in the existing rows, or None if each row needs its own."""
     if column.generated or column.sequence:
         return None
@@ -59,8 +60,14 @@ def _value_in_old_rows(context: SchemaContext, column: Column) -> bytes | None:
     default = bind_default(replace(column, not_null=False), planning)
     if is_volatile(default):
         return None
-    params = (context.state.environment(),) if planning.extra_params else ()
-    return encode_constant(column.type, compile_scalar(default)(params))
+
+    def evaluate() -> Coro[bytes]:
+        yield from ()
+        params = (context.state.environment(),) if planning.extra_params else ()
+        return encode_constant(column.type, compile_scalar(default)(params))
+
+    calls = SessionCalls(Schema(), context.state)  # These serve a default such as current_user.
+    return (yield from (calls.run(evaluate) if planning.uses_session else evaluate()))
 
 
 def drop_column(context: SchemaContext, table: Table, action: changes.DropMember) -> Coro[None]:

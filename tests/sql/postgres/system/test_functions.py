@@ -92,5 +92,6 @@ def test_sizes_follow_the_rows(pg):
 
 def test_a_default_can_name_the_user(pg):
     pg("CREATE TABLE t (n int, author text DEFAULT current_user); INSERT INTO t (n) VALUES (1)")
-    assert pg("SELECT author FROM t") == [("argosy",)]
+    pg("ALTER TABLE t ADD editor text DEFAULT session_user, ADD source text DEFAULT 't'::regclass")
+    assert pg("SELECT author, editor, source FROM t") == [("argosy", "argosy", "t")]
     assert pg.error("CREATE INDEX ON t (pg_get_userbyid(n))").state == "42P17"

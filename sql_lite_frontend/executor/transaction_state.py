@@ -73,6 +73,9 @@ class SessionState:
     def notify(self, message: str, sqlstate: str = "00000") -> None:
         """Send a notice to the client, if its protocol has notices."""
 
+    def warn(self, message: str, sqlstate: str = "01000") -> None:
+        """Send a warning to the client, if its protocol has notices."""
+
     @property
     def read_only(self) -> bool:
         """Whether transactions are read-only by default."""

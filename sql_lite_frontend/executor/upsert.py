@@ -128,6 +128,7 @@ class _ConflictTarget:
         self._entries = compile_entries(table, index)
         self._encoder = None if index.is_primary else IndexEncoder(table, index)
         self._prefix = table.index_prefix(index)
+        self._nulls_conflict = index.nulls_not_distinct
         self._width, stored_columns = len(index.columns), table.stored_columns(index)
         fields = [
             Field("", table.columns[position].type, False, position=stored_columns.index(position))
@@ -141,7 +142,7 @@ class _ConflictTarget:
         if not entries:
             return None
         (values,) = entries
-        if None in values[: self._width]:
+        if None in values[: self._width] and not self._nulls_conflict:
             return None
         return self._writer.key(values) if self._encoder is None else self._encoder.key(values)
 

@@ -133,7 +133,7 @@ def _is_covering(scan: plan.Scan, required: RequiredProperties) -> bool:
 
 def _is_usable_computed(scan: plan.Scan, index: Index) -> bool:
     """Return whether `index` is a partial or expression index that has an entry for every row that the scan wants."""
-    if index.is_plain or index.building:
+    if index.is_plain or index.building or index.method:
         return False
     predicate = bind_index_predicate(index, scan.fields)
     return predicate is None or implies(scan.condition, fold(predicate))

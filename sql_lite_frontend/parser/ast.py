@@ -390,6 +390,7 @@ class IndexDef:
     columns: tuple[Column, ...]
     unique: bool
     location: int = -1
+    nulls_not_distinct: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from argosy.sql.parser.schema import changes, types
 from argosy.sql.planner.stored.enums import references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.statements.alter.statement import alter
+from argosy.sql.statements.definition.copies import copy_indexes_and_comments, expand_likes
 from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
 from argosy.sql.statements.definition.table import create_table
 from argosy.sql.statements.index import create_index
@@ -42,6 +43,9 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
     match statement := parsed.statement:
         case ast.CreateTable():
             yield from _create_table(context, statement)
+        case changes.CreateTableLike():
+            if (yield from _create_table(context, (yield from expand_likes(context, statement)))):
+                yield from copy_indexes_and_comments(context, statement)
         case ast.CreateSequence():
             yield from create_sequence(statement, context.state, context.rng)
         case ast.AlterSequence():

@@ -157,7 +157,13 @@ def _index_row(table: Table, index: Index) -> tuple[Any, ...]:
         table.key_column(index, each).name + " DESC" * (at in index.descending) for at, each in enumerate(index.columns)
     )
     columns = ", ".join(keys) + (index.predicate and f" WHERE {index.predicate}")
-    return table.name, index.name, columns, index.unique, "building" if index.building else "ready"
+    return (
+        table.name,
+        index.name,
+        columns,
+        index.unique,
+        "building" if index.building else "unused" if index.method else "ready",
+    )
 
 
 def _key_names(table: Table) -> str:

@@ -86,6 +86,9 @@ class Index:
     - `predicate` is the source text of a partial index's condition.
     - `inputs` holds the positions of the columns that the expressions and the predicate use.
     - `included` holds the positions of the columns of INCLUDE, which `suffix_columns` lists after the primary key.
+    - `nulls_not_distinct` makes a unique index treat NULL like any other value.
+    - `method` is empty, or names an access method that the engine lacks, such as `gin`. The index then has no entries
+      and is never read. `operator_classes` holds those that its keys were declared with, if any was.
     """
 
     id: int
@@ -101,6 +104,9 @@ class Index:
     inputs: tuple[int, ...] = ()
     included: tuple[int, ...] = ()
     comment: str = ""
+    nulls_not_distinct: bool = False
+    method: str = ""
+    operator_classes: tuple[str, ...] = ()
 
     @property
     def entry_columns(self) -> tuple[int, ...]:
@@ -125,7 +131,7 @@ class Index:
     @property
     def is_plain(self) -> bool:
         """Whether the index has an entry for every row, and indexes only columns."""
-        return not self.expressions and not self.predicate
+        return not (self.expressions or self.predicate or self.method)
 
     def is_unique_prefix(self, count: int) -> bool:
         """Return whether values for the first `count` columns identify at most one row."""
@@ -186,6 +192,7 @@ class Table:
     - `past_layouts[n]` describes the rows of layout version n. New rows have version `len(past_layouts)`.
     - `primary_key_name` is empty if the constraint has its default name.
     - `short_names` means that generated names follow PostgreSQL's rule, whose parser cuts a name after 63 bytes.
+    - With `triggers_disabled`, a write to the table neither checks foreign keys nor runs their actions.
     """
 
     id: int
@@ -203,6 +210,7 @@ class Table:
     foreign_keys: tuple[ForeignKey, ...] = ()
     comment: str = ""
     short_names: bool = False
+    triggers_disabled: bool = False
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""

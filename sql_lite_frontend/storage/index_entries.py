@@ -1,6 +1,6 @@
 """The keys and values of secondary index entries.
 
-    storage id, index id, indexed columns                        in a unique index, if no indexed column is NULL
+    storage id, index id, indexed columns                        in a unique index, unless NULLs make them distinct
     storage id, index id, indexed columns, rest of primary key   otherwise, since rows can share the values
 
 In both cases the value is a row (sql_lite_frontend/storage/row_encoding.py) of the indexed columns and the rest of the
@@ -97,7 +97,8 @@ class IndexEncoder:
 
     def _full_key(self, values: Row) -> bytes:
         indexed = values[: self._width]
-        return self.prefix + encode_tuple(indexed if self.index.unique and None not in indexed else values)
+        is_unique = self.index.unique and (None not in indexed or self.index.nulls_not_distinct)
+        return self.prefix + encode_tuple(indexed if is_unique else values)
 
     def value(self, values: Row) -> bytes:
         """Return the entry's value."""

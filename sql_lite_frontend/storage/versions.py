@@ -10,6 +10,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import postgres_source
 
 POSTGRES_VERSION = 2
+_NEW_FIELDS = ("nulls_not_distinct", "method", "triggers_disabled")
 _TEXT_FIELDS = ("text", "default_text", "default_source", "generated", "generated_text", "predicate")
 
 
@@ -19,6 +20,8 @@ def needs_postgres_version(node: Any) -> bool:
 
 
 def _is_postgres(field: str, value: Any) -> bool:
+    if field in _NEW_FIELDS:
+        return bool(value)
     if isinstance(value, Type):
         return value.element is not None
     if not isinstance(value, str):

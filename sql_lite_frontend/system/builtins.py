@@ -8,6 +8,7 @@ from argosy.sql.planner.system.listing import Routine, builtin_routines
 from argosy.sql.system.types import OIDS, find_type, format_type
 
 HEAP_OID, BTREE_OID = 2, 403
+INDEX_METHODS = {"": BTREE_OID, "gist": 783, "gin": 2742, "brin": 3580, "spgist": 4000}  # by `Index.method`
 DEFAULT_TABLESPACE_OID = 1663
 TABLESPACES = {"pg_default": DEFAULT_TABLESPACE_OID, "pg_global": 1664}
 LANGUAGES = {"internal": 12, "c": 13, "sql": 14}

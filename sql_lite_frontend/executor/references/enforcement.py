@@ -67,9 +67,9 @@ class Enforcer:
                 raise SqlError("54001", "the actions of foreign keys cause each other without end")
             table, changes = queue.popleft()
             links = yield from table_links(table, self._schema, self._state.transaction)
-            for link in links.to_parents:
+            for link in links.to_parents if not table.triggers_disabled else ():
                 self._add_check(link, link.values_to_check(_new_values(link, changes)), from_parent=False)
-            for link in links.to_children:
+            for link in links.to_children if not table.triggers_disabled else ():
                 for deleted in (True, False):
                     caused = yield from self._act(link, _removed_values(link, changes, deleted), deleted)
                     if caused:

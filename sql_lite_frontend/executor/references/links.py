@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
+from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -58,6 +59,9 @@ def referenced_key(child: Table, key: ForeignKey, parent: Table, location: int =
         column, target = child.columns[own], parent.columns[other]
         if column.type is not target.type and not (column.type in NUMBER_TYPES and target.type in NUMBER_TYPES):
             message = f"{subject} compares column {column.name}, which is {column.type}, with {target.type}"
+            raise SqlError("42804", message, location, f"give it the type of {parent.name}.{target.name}")
+        if column.declared != target.declared and (is_enum(column.declared) or is_enum(target.declared)):
+            message = f"{subject} compares an enum type with another type in column {column.name}"
             raise SqlError("42804", message, location, f"give it the type of {parent.name}.{target.name}")
     return positions, index
 

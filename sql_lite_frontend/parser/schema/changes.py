@@ -25,7 +25,10 @@ class IndexKey:
 
 @dataclass(frozen=True, slots=True)
 class CreateIndex:
-    """A CREATE INDEX statement. The name may be empty, and `included` holds the columns of INCLUDE."""
+    """A CREATE INDEX statement. The name may be empty, and `included` holds the columns of INCLUDE.
+
+    `method` and `operator_classes` are as in the descriptor of an index.
+    """
 
     name: str
     table: ast.TableName
@@ -35,6 +38,9 @@ class CreateIndex:
     included: tuple[ast.Column, ...] = ()
     predicate: SourceExpression | None = None
     location: int = -1
+    nulls_not_distinct: bool = False
+    method: str = ""
+    operator_classes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +64,23 @@ class CreateTableAs:
     query: ast.Query
     if_not_exists: bool = False
     with_data: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Like:
+    """LIKE in CREATE TABLE. It follows `position` of the statement's own columns. `options` holds what it includes."""
+
+    source: ast.TableName
+    position: int
+    options: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTableLike:
+    """A CREATE TABLE statement with LIKE. `definition` holds its other elements."""
+
+    definition: ast.CreateTable
+    likes: tuple[Like, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +119,31 @@ class Add:
     elements: ast.CreateTable
     if_not_exists: bool = False
     not_valid: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AdoptIndex:
+    """ADD CONSTRAINT ... USING INDEX. `name` is that of the new constraint."""
+
+    index: ast.Column
+    name: str
+    is_primary: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SetDeferrable:
+    """ALTER CONSTRAINT, which changes when a foreign key is checked."""
+
+    constraint: ast.Column
+    deferrable: bool
+    initially_deferred: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SetTriggers:
+    """DISABLE TRIGGER ALL or ENABLE TRIGGER ALL."""
+
+    disabled: bool
 
 
 @dataclass(frozen=True, slots=True)

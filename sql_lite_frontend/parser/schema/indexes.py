@@ -27,16 +27,16 @@ def parse_create_index(reader: TokenReader, unique: bool) -> CreateIndex:
         raise reader.unsupported(f"an index USING {reader.peek()}")
     keys = reader.bracketed(lambda: _read_key(reader))
     included = reader.bracketed(reader.column) if reader.accept("INCLUDE") else ()
-    if reader.at("NULLS", "NOT"):
-        raise reader.unsupported("NULLS NOT DISTINCT")
-    reader.accept("NULLS", "DISTINCT")
+    if reader.at("NULLS", "NOT") and not unique:
+        raise reader.unsupported("NULLS NOT DISTINCT without UNIQUE")
+    not_distinct = reader.accept_any("NULLS DISTINCT", "NULLS NOT DISTINCT") == "NULLS NOT DISTINCT"
     if reader.accept("WITH", "(", "FILLFACTOR", "="):  # Entries are not stored in pages.
         _ = reader.string() or reader.integer()
         reader.expect(")")
     predicate = read_expression(reader, "an index") if reader.accept("WHERE") else None
     if reader.peek() in ("WITH", "TABLESPACE"):
         raise reader.unsupported(f"{reader.peek()} in CREATE INDEX")
-    return CreateIndex(name, table, keys, unique, if_not_exists, included, predicate, location)
+    return CreateIndex(name, table, keys, unique, if_not_exists, included, predicate, location, not_distinct)
 
 
 def read_expression(

@@ -58,6 +58,8 @@ def compile_entries(table: Table, index: Index, positions: Sequence[int] | None 
     The rows start with the columns at `positions`, which include `index.source_columns`. None means all columns.
     """
     positions = range(len(table.columns)) if positions is None else positions
+    if index.method:
+        return lambda _: []
     if index.is_plain:
         values = tuple_getter([positions.index(each) for each in index.entry_columns])
         return lambda rows: list(map(values, rows))

@@ -32,6 +32,9 @@ def loadable_table(table: Table) -> tuple[Table, list[str]]:
     warnings = [
         f"index {each.name} is not dumped, because it is not built yet" for each in table.indexes if each.building
     ]
+    warnings += [
+        f"index {each.name} is not dumped, because it uses {each.method}" for each in table.indexes if each.method
+    ]
     checks = []
     for check in table.checks:
         # The parser accepts a few forms of comments that the splitter reads differently, such as `{# ; #}`. Loading one

@@ -27,7 +27,7 @@ from argosy.sql.statements.schema.removal import (
     references_through,
     without_foreign_key,
 )
-from argosy.sql.statements.schema.storage import add_built_index
+from argosy.sql.statements.schema.storage import add_built_index, discard_storage
 from argosy.sql.statements.schema.views import require_valid_views
 from argosy.sql.statements.table import column_positions
 from argosy.sql.storage.catalog import Check, ForeignKey, Table
@@ -83,10 +83,59 @@ def add_unique(context: SchemaContext, table: Table, definition: ast.IndexDef) -
     statement = changes.CreateIndex(
         definition.name, ast.TableName(table.name, table.name), keys, True, location=location
     )
-    index = replace(describe_index(table, statement), constraint=True)
+    index = replace(describe_index(table, statement), constraint=True, nulls_not_distinct=definition.nulls_not_distinct)
     index = replace(index, name=(yield from choose_index_name(context, table, index, location)))
     require_new_constraint(table, definition.name, location)
     return context.save(table, (yield from add_built_index(context, table, index)))
+
+
+def adopt_index(context: SchemaContext, table: Table, action: changes.AdoptIndex) -> Coro[None]:
+    """Turn a unique index into a constraint. A primary key replaces it. Raises 42704, 55000, 42809 and others."""
+    name, location = action.index.name, action.index.location
+    index = next((each for each in table.indexes if each.name == name), None)
+    if index is None:
+        raise SqlError("42704", f'index "{name}" of table "{table.name}" does not exist', location)
+    if index.constraint or index.building:
+        problem = "already belongs to a constraint" if index.constraint else "is not built yet"
+        raise SqlError("55000", f'index "{name}" {problem}', location)
+    if not index.unique or not index.is_plain or index.descending:
+        hint = "a constraint needs a unique, ascending index on columns, without WHERE"
+        raise SqlError("42809", f'index "{name}" cannot become a constraint', location, hint)
+    if action.is_primary:
+        discard_storage(context, table.index_prefix(index))
+        table = context.save(table, replace(table, indexes=tuple(each for each in table.indexes if each is not index)))
+        key = tuple(ast.Column("", table.columns[each].name, location) for each in index.columns)
+        yield from add_primary_key(context, table, key, action.name)
+        return
+    adopted = replace(index, name=action.name, constraint=True)
+    if action.name != name:
+        yield from choose_index_name(context, replace(table, indexes=()), adopted, location)
+        require_new_constraint(table, action.name, location)
+    context.save(table, replace(table, indexes=tuple(adopted if each is index else each for each in table.indexes)))
+
+
+def set_deferrable(context: SchemaContext, table: Table, action: changes.SetDeferrable) -> Coro[None]:
+    """Change when a foreign key is checked. Raises 42704 or 42809."""
+    yield from ()
+    name, location = action.constraint.name, action.constraint.location
+    if name not in table.constraint_names:
+        raise SqlError("42704", f"table {table.name} has no constraint {name}", location)
+    if all(each.name != name for each in table.foreign_keys):
+        raise SqlError("42809", f'constraint "{name}" of relation "{table.name}" is not a foreign key', location)
+    keys = tuple(
+        replace(each, deferrable=action.deferrable, initially_deferred=action.initially_deferred)
+        if each.name == name
+        else each
+        for each in table.foreign_keys
+    )
+    context.save(table, replace(table, foreign_keys=keys))
+
+
+def set_triggers(context: SchemaContext, table: Table, action: changes.SetTriggers) -> Coro[None]:
+    """Suspend or resume foreign keys for the writes to a table. As in PostgreSQL, resuming checks no rows."""
+    yield from ()
+    if table.triggers_disabled != action.disabled:
+        context.save(table, replace(table, triggers_disabled=action.disabled))
 
 
 def add_check_constraint(context: SchemaContext, table: Table, definition: ast.CheckDef, validate: bool) -> Coro[Table]:

@@ -53,6 +53,12 @@ def _apply(context: SchemaContext, table: Table, action: Any) -> Coro[object]:
             return columns.drop_column(context, table, action)
         case changes.DropMember():
             return constraints.drop_constraint(context, table, action)
+        case changes.AdoptIndex():
+            return constraints.adopt_index(context, table, action)
+        case changes.SetDeferrable():
+            return constraints.set_deferrable(context, table, action)
+        case changes.SetTriggers():
+            return constraints.set_triggers(context, table, action)
         case changes.Validate(constraint):
             return constraints.validate_constraint(context, table, constraint)
         case changes.SetDefault():

@@ -64,7 +64,7 @@ def table_statements(table: Table, catalog: Catalog, script: bool = False) -> li
     body = "\n  " + ",\n  ".join(parts) + "\n" if script else ", ".join(parts)
     return [
         f"CREATE TABLE {quote_identifier(table.name)} ({body})",
-        *(_index_statement(table, each) for each in table.indexes[len(inline) :]),
+        *(_index_statement(table, each) for each in table.indexes[len(inline) :] if not each.method),
         *(add_constraint(table, each) for each in constraints if not each.validated),
         *_table_comments(table, catalog),
         *(comment for each in constraints for comment in constraint_comment(table, each.name, each.comment)),
@@ -78,7 +78,7 @@ def add_constraint(table: Table, constraint: Check | ForeignKey | Index) -> str:
 
 
 def _can_be_constraint(index: Index) -> bool:
-    return index.unique and index.is_plain and not index.descending and not index.included
+    return index.unique and index.is_plain and not (index.descending or index.included or index.nulls_not_distinct)
 
 
 def _constraint(table: Table, constraint: Check | ForeignKey | Index) -> str:
@@ -142,6 +142,7 @@ def _index_statement(table: Table, index: Index) -> str:
     )
     head = f"CREATE {'UNIQUE ' * index.unique}INDEX {quote_identifier(index.name)} ON {quote_identifier(table.name)}"
     included = f" INCLUDE ({_column_list(table, index.included)})" if index.included else ""
+    included += " NULLS NOT DISTINCT" * index.nulls_not_distinct
     return f"{head} ({', '.join(keys)}){included}{index.predicate and f' WHERE {index.predicate}'}"
 
 
@@ -231,7 +232,7 @@ def enum_statement(enum: EnumType) -> str:
 def _table_comments(table: Table, catalog: Catalog) -> list[str]:
     comments = [*_comment(f"TABLE {quote_identifier(table.name)}", table.comment), *_column_comments(table)]
     for index in table.indexes:
-        comments += _comment(f"INDEX {quote_identifier(index.name)}", index.comment)
+        comments += _comment(f"INDEX {quote_identifier(index.name)}", "" if index.method else index.comment)
     for each in implicit_sequences(table, catalog):
         comments += _comment(f"SEQUENCE {quote_identifier(each.sequence)}", catalog.sequences[each.sequence].comment)
     return comments + constraint_comment(table, table.primary_key_constraint, table.primary_key_comment)

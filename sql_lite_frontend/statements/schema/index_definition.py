@@ -53,6 +53,9 @@ def describe_index(table: Table, statement: CreateIndex) -> Index:
         predicate=predicate,
         inputs=tuple(position for position, name in enumerate(names) if name in used),
         included=included,
+        nulls_not_distinct=statement.nulls_not_distinct,
+        method=statement.method,
+        operator_classes=statement.operator_classes,
     )
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from decimal import Decimal
+from itertools import zip_longest
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_encoder
@@ -77,7 +78,7 @@ def constraint_definition(constraint: Constraint, style: Style = PLAIN) -> str:
     """Return a constraint without its name, as in ALTER TABLE ... ADD."""
     source, table = constraint.source, constraint.table
     if isinstance(source, Index):
-        words = "PRIMARY KEY" if source.is_primary else "UNIQUE"
+        words = "PRIMARY KEY" if source.is_primary else "UNIQUE" + _nulls(source)
         return f"{words} ({_column_list(table, constraint.columns)}){_included(table, source)}"
     text = (
         _foreign_key(constraint, style)
@@ -104,6 +105,10 @@ def _foreign_key(constraint: Constraint, style: Style) -> str:
 
 def _column_list(table: Relation, numbers: Iterable[int]) -> str:
     return ", ".join(quote_name(table.attributes[each - 1].column.name) for each in numbers)
+
+
+def _nulls(index: Index) -> str:
+    return " NULLS NOT DISTINCT" * index.nulls_not_distinct
 
 
 def _included(table: Relation, index: Index) -> str:
@@ -142,11 +147,14 @@ def index_definition(relation: Relation, style: Style = PLAIN) -> str:
     table, index = relation.table, relation.source
     assert table is not None, "an index must have a table"
     keys = index_keys(relation, style)[: len(index.columns)]
+    keys = [f"{key} {quote_name(name)}" if name else key for key, name in zip_longest(keys, index.operator_classes)]
     ordered = ", ".join(key + " DESC" * (offset in index.descending) for offset, key in enumerate(keys))
     target = table.text(style.qualified or not style.pretty)
     where = index.predicate and f" WHERE {print_expression(table, index.predicate, style, BOOL).text}"
     head = f"CREATE {'UNIQUE ' * index.unique}INDEX {quote_name(relation.name)}"
-    return f"{head} ON {target} USING btree ({ordered}){_included(table, index)}{where}"
+    return (
+        f"{head} ON {target} USING {index.method or 'btree'} ({ordered}){_included(table, index)}{_nulls(index)}{where}"
+    )
 
 
 def view_definition(view: Relation, qualified: bool = False) -> str | None:

@@ -84,6 +84,7 @@ def _casts(_: SystemContext) -> Iterator[Row]:
 def _access_methods(_: SystemContext) -> Iterator[Row]:
     yield dict(oid=builtins.HEAP_OID, amname="heap", amhandler=_function("heap_tableam_handler"), amtype="t")
     yield dict(oid=builtins.BTREE_OID, amname="btree", amhandler=_function("bthandler"), amtype="i")
+    yield from (dict(oid=oid, amname=name, amtype="i") for name, oid in builtins.INDEX_METHODS.items() if name)
 
 
 @rows_of("pg_opclass")

@@ -8,7 +8,7 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
-from argosy.sql.system.builtins import BTREE_OID, HEAP_OID, operator_class
+from argosy.sql.system.builtins import HEAP_OID, INDEX_METHODS, operator_class
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import (
     NAMESPACES,
@@ -62,7 +62,8 @@ def _classes(context: SystemContext) -> Iterator[Row]:
         yield dict(
             oid=each.oid, relname=each.name, relnamespace=NAMESPACES[each.schema], relowner=OWNER_OID,
             reltype=each.type_oid,
-            relam={"r": HEAP_OID, "i": BTREE_OID}.get(each.kind, 0), relfilenode=each.oid * (each.kind != "v"),
+            relam=INDEX_METHODS[each.source.method] if each.kind == "i" else HEAP_OID * (each.kind == "r"),
+            relfilenode=each.oid * (each.kind != "v"),
             reltuples=-1.0, relhasindex=bool(each.indexes), relpersistence="p", relkind=each.kind,
             relnatts=len(each.attributes), relchecks=sum(constraint.kind == "c" for constraint in each.constraints),
             relhasrules=each.kind == "v", relhastriggers=each.has_triggers, relispopulated=True,
@@ -106,7 +107,8 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
             yield dict(
                 indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
                 indisunique=index.unique, indisprimary=index.is_primary, indimmediate=True, indisready=True,
-                indisvalid=not index.building, indislive=True, indkey=vector(numbers),
+                indisvalid=not index.building, indislive=True, indnullsnotdistinct=index.nulls_not_distinct,
+                indkey=vector(numbers),
                 indcollation=vector([find_type(oid).collation for oid in types]),
                 indclass=vector([operator_class(oid) for oid in types]),
                 indoption=vector([DESCENDING * (offset in index.descending) for offset in range(len(types))]),

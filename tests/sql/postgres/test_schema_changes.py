@@ -18,6 +18,7 @@ CREATE TABLE t (
     g int GENERATED ALWAYS AS (n * 2) STORED, at timestamptz DEFAULT now()
 );
 CREATE UNIQUE INDEX folded ON t (lower(s)) WHERE n > 0;
+CREATE UNIQUE INDEX paired ON t (f, s) NULLS NOT DISTINCT;
 CREATE VIEW v AS SELECT s FROM t ORDER BY s LIMIT 1;
 """
 
@@ -42,14 +43,14 @@ def test_script(pg, section):
         ("CREATE TABLE u (a int) PARTITION BY RANGE (a)", "PARTITION BY"),
         ("CREATE TABLE u (a int) INHERITS (t)", "INHERITS"),
         ("CREATE TABLE u (a int UNIQUE DEFERRABLE)", "deferrable"),
-        ("CREATE TABLE u (a int UNIQUE NULLS NOT DISTINCT)", "NULLS NOT DISTINCT"),
         ("CREATE TABLE u (a int, EXCLUDE (a WITH =))", "exclusion"),
         ('CREATE TABLE u (a text COLLATE "de_DE")', "de_DE"),
-        ("CREATE INDEX ON t USING gist (a)", "gist"),
+        ("CREATE UNIQUE INDEX ON t USING gist (a)", "gist"),
+        ("CREATE INDEX ON t USING hnsw (a)", "hnsw"),
         ("CREATE VIEW v AS SELECT a FROM t WITH CHECK OPTION", "CHECK OPTION"),
         ("CREATE MATERIALIZED VIEW v AS SELECT 1", "MATERIALIZED VIEW"),
         ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "ENABLE ROW SECURITY"),
-        ("ALTER TABLE t DISABLE TRIGGER ALL", "DISABLE TRIGGER ALL"),
+        ("ALTER TABLE t DISABLE TRIGGER x", "DISABLE TRIGGER"),
     ],
 )
 def test_an_option_that_could_change_a_result_is_refused_by_name(pg, statement, feature):
@@ -105,3 +106,11 @@ def test_new_descriptors_have_a_new_format_and_wait_for_the_cluster_version(run,
                 run(statement)
     run(statement)
     assert decode_plain(run.wait(engine.database.get(table_key("t"))))[0] == version
+
+
+def test_an_index_of_another_method_is_only_recorded(pg, run):
+    pg("CREATE TABLE t (id int PRIMARY KEY, n int); CREATE INDEX ranged ON t USING brin (n)")
+    assert pg.notices() == ['index "ranged" is only recorded: no query can use a brin index']
+    pg("INSERT INTO t VALUES (1, 5)")
+    assert pg("SELECT id FROM t WHERE n = 5") == [(1,)]
+    assert "ranged" not in str(pg("EXPLAIN SELECT id FROM t WHERE n = 5") + run("SHOW CREATE TABLE t"))

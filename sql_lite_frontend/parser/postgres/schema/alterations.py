@@ -1,6 +1,7 @@
 """Translation of ALTER TABLE, ALTER VIEW and ALTER INDEX, including RENAME."""
 
 import re
+from dataclasses import replace
 from typing import Any
 
 from argosy.sql.parser import ast
@@ -8,7 +9,7 @@ from argosy.sql.parser.postgres.nodes import Node, unsupported
 from argosy.sql.parser.postgres.schema import source
 from argosy.sql.parser.postgres.schema.names import object_kind, relation
 from argosy.sql.parser.postgres.schema.sequences import sequence_options
-from argosy.sql.parser.postgres.schema.tables import IDENTITY_KINDS, TableElements, typed_column
+from argosy.sql.parser.postgres.schema.tables import IDENTITY_KINDS, TableElements, require_immediate, typed_column
 from argosy.sql.parser.postgres.schema.tokens import Tokens, after, items, tokens_of
 from argosy.sql.parser.postgres.schema.types import type_name
 from argosy.sql.parser.postgres.translator import Translator
@@ -22,10 +23,9 @@ NO_EFFECT = frozenset(
         *("ChangeOwner", "ClusterOn", "DropCluster", "SetLogged", "SetUnLogged", "DropOids", "SetTableSpace"),
         *("SetRelOptions", "ResetRelOptions", "SetStatistics", "SetOptions", "ResetOptions", "SetStorage"),
         *("SetCompression", "ReplicaIdentity", "DisableRowSecurity", "NoForceRowSecurity"),
-        *("EnableTrigAll", "EnableTrigUser", "DisableTrigUser"),
+        *("EnableTrigUser", "DisableTrigUser"),
     )
 )
-HINTS = {"AT_DisableTrigAll": "to skip the checks of foreign keys, use SET session_replication_role = replica"}
 
 
 def alter_table(translator: Translator, node: Node) -> tuple[Any, str]:
@@ -48,13 +48,24 @@ def alter_table(translator: Translator, node: Node) -> tuple[Any, str]:
 
 def _unsupported_action(tag: str, command: Node, tokens: Tokens) -> Exception:
     words = " ".join(re.findall("[A-Z][a-z]+", command["subtype"])).replace("Trig", "Trigger").upper()
-    return unsupported(f"{tag} … {words}", tokens[0].start, HINTS.get(command["subtype"], ""))
+    return unsupported(f"{tag} … {words}", tokens[0].start)
 
 
 def _action(translator: Translator, table: ast.TableName, command: Node, tokens: Tokens) -> Any:
     subtype, definition, if_exists = command["subtype"], command.get("def", {}), command.get("missing_ok", False)
     member = ast.Column("", command.get("name", ""), tokens[0].start)
     match subtype:
+        case "AT_AddConstraint" if "indexname" in (key := definition["Constraint"]):
+            require_immediate(key, member.location)
+            index = replace(member, name=key["indexname"])
+            return changes.AdoptIndex(index, key.get("conname", index.name), key["contype"] == "CONSTR_PRIMARY")
+        case "AT_AlterConstraint":
+            key = definition["Constraint"]
+            return changes.SetDeferrable(
+                replace(member, name=key["conname"]), "deferrable" in key, "initdeferred" in key
+            )
+        case "AT_DisableTrigAll" | "AT_EnableTrigAll":
+            return changes.SetTriggers(subtype == "AT_DisableTrigAll")
         case "AT_AddColumn" | "AT_AddConstraint":
             elements = TableElements(translator)
             elements.add(definition, tokens)
@@ -73,12 +84,7 @@ def _action(translator: Translator, table: ast.TableName, command: Node, tokens:
         case "AT_SetNotNull" | "AT_DropNotNull":
             return changes.SetNotNull(member, subtype == "AT_SetNotNull")
         case "AT_AlterColumnType":
-            column = definition["ColumnDef"]
-            using = None
-            if "raw_default" in column:
-                own = after(tokens, "using")
-                using = source.stored_expression(translator, column["raw_default"], own, "USING").node
-            return changes.SetType(member, typed_column(translator, member.name, column), using)
+            return _set_type(translator, member, definition["ColumnDef"], tokens)
         case "AT_AddIdentity":
             identity = definition["Constraint"]
             options = sequence_options(translator, identity.get("options", []))
@@ -88,6 +94,13 @@ def _action(translator: Translator, table: ast.TableName, command: Node, tokens:
         case "AT_DropIdentity":
             return changes.SetIdentity(member, "drop", if_exists=if_exists)
     raise _unsupported_action("ALTER TABLE", command, tokens)
+
+
+def _set_type(translator: Translator, column: ast.Column, node: Node, tokens: Tokens) -> changes.SetType:
+    using = None
+    if "raw_default" in node:
+        using = source.stored_expression(translator, node["raw_default"], after(tokens, "using"), "USING").node
+    return changes.SetType(column, typed_column(translator, column.name, node), using)
 
 
 def _set_identity(translator: Translator, column: ast.Column, nodes: list[Node]) -> changes.SetIdentity:

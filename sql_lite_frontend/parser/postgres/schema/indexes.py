@@ -12,6 +12,7 @@ from argosy.sql.parser.query.lowering import check_collation
 from argosy.sql.parser.schema.changes import CreateIndex, IndexKey
 
 ACCESS_METHODS = ("btree", "hash")  # An ordered index answers every query that a hash index does.
+INERT_METHODS = ("gin", "gist", "spgist", "brin")  # Such an index exists only in the catalog.
 # These operator classes order values as Argosy does anyway. Text always sorts by code point.
 OPERATOR_CLASSES = frozenset(
     f"{each}_ops"
@@ -26,10 +27,10 @@ def create_index(translator: Translator, node: Node) -> tuple[Any, str]:
     """Translate CREATE INDEX. Outside a transaction, every index is built online, with or without CONCURRENTLY."""
     table = relation(translator, node["relation"])
     location = table.location
-    if node["accessMethod"] not in ACCESS_METHODS:
-        raise unsupported(f"an index USING {node['accessMethod']}", location, "use a B-tree index, or none")
-    if node.get("nulls_not_distinct"):
-        raise unsupported("NULLS NOT DISTINCT", location, "index coalesce(column, value) instead")
+    method = "" if node["accessMethod"] in ACCESS_METHODS else node["accessMethod"]
+    if method and (method not in INERT_METHODS or "unique" in node):
+        raise unsupported(f"{'a unique' if 'unique' in node else 'an'} index USING {method}", location, "use a B-tree")
+    classes = tuple(_operator_class(each["IndexElem"], method, location) for each in node["indexParams"])
     tokens = tokens_of(translator.text, location)
     lists = items(after(tokens, "("))
     keys = tuple(_key(translator, each["IndexElem"], own) for each, own in zip(node["indexParams"], lists, strict=True))
@@ -48,16 +49,25 @@ def create_index(translator: Translator, node: Node) -> tuple[Any, str]:
         tuple(ast.Column("", each["name"], location) for each in included),
         predicate,
         location,
+        "nulls_not_distinct" in node and "unique" in node,
+        method,
+        classes if method and any(classes) else (),
     )
     return statement, "CREATE INDEX"
+
+
+def _operator_class(node: Node, method: str, location: int) -> str:
+    """Return the operator class of a key, which may be empty. That of an index without entries cannot matter."""
+    name = strings(node["opclass"])[-1] if "opclass" in node else ""
+    if name and not method and name not in OPERATOR_CLASSES:
+        raise unsupported(f'operator class "{name}"', location)
+    return name
 
 
 def _key(translator: Translator, node: Node, tokens: Tokens) -> IndexKey:
     location, descending = tokens[0].start, node["ordering"] == "SORTBY_DESC"
     if "collation" in node:
         check_collation(strings(node["collation"])[-1], location)
-    if "opclass" in node and (name := strings(node["opclass"])[-1]) not in OPERATOR_CLASSES:
-        raise unsupported(f'operator class "{name}"', location)
     if "name" in node:
         return IndexKey(ast.Column("", node["name"], location), descending)
     # The expression is a function call, or is in parentheses.

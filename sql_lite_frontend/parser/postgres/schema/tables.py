@@ -37,6 +37,8 @@ TIMING_FIELDS: dict[str, Node] = {
     "CONSTR_ATTR_DEFERRED": {"initdeferred": True},
     "CONSTR_ATTR_IMMEDIATE": {"initdeferred": False},
 }
+# The options of LIKE in the order of their bits. The later ones concern statistics and storage.
+LIKE_OPTIONS = ("comments", "compression", "constraints", "defaults", "generated", "identity", "indexes")
 TABLE_CONSTRAINTS = ("CONSTR_PRIMARY", "CONSTR_UNIQUE", "CONSTR_CHECK", "CONSTR_FOREIGN", "CONSTR_EXCLUSION")
 
 
@@ -49,13 +51,18 @@ def create_table(translator: Translator, node: Node) -> tuple[Any, str]:
     _check_storage(node, node["oncommit"], table.location)
     if "tableElts" not in node:
         raise unsupported("a table without columns", table.location)
-    elements = TableElements(translator)
+    elements, likes = TableElements(translator), []
     lists = items(after(tokens_of(translator.text, table.location), "("))
     for element, tokens in zip(node["tableElts"], lists, strict=True):
-        elements.add(element, tokens)
-    if not elements.columns:
+        if (like := element.get("TableLikeClause")) is None:
+            elements.add(element, tokens)
+        else:
+            options = frozenset(name for bit, name in enumerate(LIKE_OPTIONS) if like.get("options", 0) >> bit & 1)
+            likes.append(changes.Like(relation(translator, like["relation"]), len(elements.columns), options))
+    if not elements.columns and not likes:
         raise unsupported("a table without columns", table.location)
-    return replace(elements.definition(table), if_not_exists=node.get("if_not_exists", False)), "CREATE TABLE"
+    definition = replace(elements.definition(table), if_not_exists=node.get("if_not_exists", False))
+    return changes.CreateTableLike(definition, tuple(likes)) if likes else definition, "CREATE TABLE"
 
 
 def select_into(translator: Translator, node: Node) -> tuple[Any, str]:
@@ -112,7 +119,7 @@ class TableElements:
         keys, indexes = [[each.name for each in self._key]], []
         for index in self._indexes:
             names = [each.name for each in index.columns]
-            if index.name or names not in keys:
+            if index.name or index.nulls_not_distinct or names not in keys:
                 keys.append(names)
                 indexes.append(index)
         constraints = tuple(indexes), tuple(self._checks), tuple(self._references)
@@ -122,10 +129,8 @@ class TableElements:
         """Add a column or a table constraint, given with its tokens."""
         if "ColumnDef" in element:
             self._add_column(element["ColumnDef"], tokens)
-        elif "Constraint" in element:
-            self._add_constraint(element["Constraint"], (), tokens)
         else:
-            raise unsupported("LIKE in CREATE TABLE", tokens[0].start, "write out the columns")
+            self._add_constraint(element["Constraint"], (), tokens)
 
     def _add_constraint(self, node: Node, own_columns: Columns, tokens: Tokens) -> None:
         name, location = node.get("conname", ""), self._translator.location(node)
@@ -137,7 +142,8 @@ class TableElements:
             case "CONSTR_FOREIGN":
                 self._references.append(self._reference(node, own_columns, location))
             case "CONSTR_UNIQUE":
-                self._indexes.append(ast.IndexDef(name, _key_columns(node, own_columns, location), True, location))
+                key = _key_columns(node, own_columns, location)
+                self._indexes.append(ast.IndexDef(name, key, True, location, "nulls_not_distinct" in node))
             case "CONSTR_PRIMARY":
                 if self._key:
                     raise SqlError("42P16", "multiple primary keys for a table are not allowed", location)
@@ -218,10 +224,13 @@ def _with_timing(translator: Translator, nodes: list[Node]) -> list[Node]:
 
 def _key_columns(node: Node, own_columns: Columns, location: int) -> Columns:
     """Return the columns of a PRIMARY KEY or UNIQUE constraint. Its INCLUDE list cannot change a result."""
+    require_immediate(node, location)
+    if "indexname" in node:
+        raise unsupported("USING INDEX in CREATE TABLE", location)
+    return own_columns or columns(node["keys"], location)
+
+
+def require_immediate(node: Node, location: int) -> None:
+    """Raise 0A000 if a key is deferrable. Its index has no room for two rows with the same value."""
     if node.get("deferrable") or node.get("initdeferred"):
         raise unsupported("a deferrable PRIMARY KEY or UNIQUE constraint", location, "leave out DEFERRABLE")
-    if node.get("nulls_not_distinct"):
-        raise unsupported("NULLS NOT DISTINCT", location, "use a unique index on coalesce(column, value)")
-    if "indexname" in node:
-        raise unsupported("USING INDEX in a constraint", location, "name the columns, and drop the index afterwards")
-    return own_columns or columns(node["keys"], location)

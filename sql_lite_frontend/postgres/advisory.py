@@ -31,8 +31,9 @@ class AdvisoryLocks:
     2. `version` changes with every lock that is taken or given up.
     """
 
-    def __init__(self, database: KvDatabase) -> None:
+    def __init__(self, database: KvDatabase, database_id: int) -> None:
         self._database = database
+        self._prefix = f"{ADVISORY_LOCKS}{database_id}/" if database_id else ADVISORY_LOCKS
         self.holds: dict[Key, _Hold] = {}
         self.version = 0
 
@@ -46,7 +47,7 @@ class AdvisoryLocks:
         if hold is None:
             if len(self.holds) >= ADVISORY_LOCKS_MAX:
                 raise SqlError("53200", f"a session can hold at most {ADVISORY_LOCKS_MAX} advisory locks")
-            name = ADVISORY_LOCKS + ",".join(map(str, key))
+            name = self._prefix + ",".join(map(str, key))
             hold = self.holds[key] = _Hold(Contender(self._database, LOCK, name))
             if not (yield from _wait_for(hold.contender, (timeout or None) if wait else 0)):
                 del self.holds[key]

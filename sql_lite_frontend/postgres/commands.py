@@ -18,6 +18,7 @@ from argosy.sql.parser.postgres.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
+from argosy.sql.postgres.databases import change_databases
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import in_failed_transaction
 from argosy.sql.postgres.inlined import Inlined, plan_template
@@ -357,6 +358,11 @@ class Commands:
         if statement.tables:
             yield from self._transactions.within(require_tables)
 
+    def _change_databases(self, portal: Portal, statement: pg.CreateDatabase | pg.DropDatabase) -> Coro[None]:
+        self._refuse_block(portal.command)
+        self._objects.forget_mark()
+        yield from self._transactions.run_standalone(partial(change_databases, statement, self._engine))
+
     def _refuse(self, _: Portal, statement: pg.Refused) -> Coro[None]:
         yield from ()
         raise statement.error.with_traceback(None)
@@ -365,7 +371,9 @@ class Commands:
 def _runs_outside_blocks(statement: Any) -> bool:
     if isinstance(statement, pg.NoEffect):
         return statement.in_transaction is False
-    return isinstance(statement, pg.Discard) and statement.target == "all"
+    if isinstance(statement, pg.Discard):
+        return statement.target == "all"
+    return isinstance(statement, pg.CreateDatabase | pg.DropDatabase)
 
 
 _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Any]]] = {
@@ -385,6 +393,7 @@ _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Any]]] = {
     pg.CloseCursor: Commands._close,
     pg.Discard: Commands._discard,
     pg.Copy: Commands._copy,
+    **dict.fromkeys((pg.CreateDatabase, pg.DropDatabase), Commands._change_databases),
     pg.NoEffect: Commands._check_tables,
     pg.Refused: Commands._refuse,
 }

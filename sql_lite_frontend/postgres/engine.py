@@ -11,19 +11,24 @@ from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.parser.postgres.script import PostgresStatement, parse_script
 from argosy.sql.parser.postgres.templates import Templates
 from argosy.sql.session.session import SqlEngine
+from argosy.sql.storage.catalog import SchemaCache
+from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, catalog_prefix, keyspace_of
 
 RunElsewhere = Callable[[Callable[[], Any]], Coro[Any]]  # calls a function outside the event loop
 
 
 class PostgresEngine(SqlEngine):
-    """An engine for the sessions of one user.
+    """An engine for the sessions of one user in one database.
 
     Users must not share one. It holds reserved values of sequences, leases and work for later, all of which are
     obtained with the rights of the session that happens to need them first.
     """
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Router, database_id: int = DEFAULT_DATABASE_ID) -> None:
         super().__init__(router)
+        if database_id != DEFAULT_DATABASE_ID:
+            self.database_id, self.version_key = database_id, catalog_prefix(database_id) + self.version_key
+            self.database.keyspace, self.schemas = keyspace_of(database_id), SchemaCache(can_be_dropped=True)
         self._scripts = StatementCache()
         self.templates = Templates()
 

@@ -56,6 +56,7 @@ class PostgresSession:
             backend,
             user=user,
             database=database,
+            database_id=engine.database_id,
             process_id=backend_pid,
             settings=self._setting_rows,
             prepared=self._prepared_rows,

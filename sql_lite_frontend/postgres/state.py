@@ -44,7 +44,7 @@ class PostgresState(SessionState):
         super().__init__(
             engine.counters, DEFAULTS | {"session_authorization": user, "is_superuser": "on" if is_admin else "off"}
         )
-        self.locks = AdvisoryLocks(engine.database)
+        self.locks = AdvisoryLocks(engine.database, engine.database_id)
         self.calls = self.own_calls = PostgresCalls(self)
         self.user = user
         self.notices: list[Notice] = []

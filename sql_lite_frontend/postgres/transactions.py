@@ -131,6 +131,10 @@ class Transactions(Session):
         """Run `body` in the open transaction, or else in one of its own. Raises SqlError."""
         return translate_errors(self._run_in_transaction(body, writes))
 
+    def run_standalone(self, body: Callable[[TransactionState], Coro[T]]) -> Coro[T]:
+        """Run and commit `body`, which may create storage, while no transaction is open. Raises SqlError."""
+        return translate_errors(self._run_with_storage(None, body))
+
     def _new_state(self, transaction: KvTransaction, autocommit: bool = True) -> TransactionState:
         state = super()._new_state(transaction, autocommit)
         self._latest_state = state if autocommit else None

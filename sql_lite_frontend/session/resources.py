@@ -15,6 +15,7 @@ from argosy.sql.parser.parser import parse
 from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.counters import Counters
+from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.unpublished.transaction import LoadLimits
 from argosy.txn.client.database import KvDatabase
@@ -31,6 +32,8 @@ class EngineResources:
     def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
         self.now = now or router.now
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
+        self.database_id = 0  # Only PostgreSQL connections use another database than the default one.
+        self.version_key = VERSION_KEY  # as it is stored
         self.schemas = SchemaCache()
         self.workspace = Workspace()
         self.table_sizes = TableSizes(self.now)

@@ -7,7 +7,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.operators import Operator
 from argosy.sql.expression.compiler import Rows
-from argosy.sql.storage.key_encoding import VERSION_KEY
+from argosy.sql.storage.key_encoding import is_version_key
 from argosy.txn.protocol.errors import Aborted, BadInput, ClusterTooOld, OutcomeUnknown, PermissionDenied, Unavailable
 
 T = TypeVar("T")
@@ -20,7 +20,7 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
     except SqlError as error:
         raise error.with_text(text) from None
     except Aborted as error:
-        change = "changed the schema" if error.key == VERSION_KEY else "changed a row"
+        change = "changed the schema" if is_version_key(error.key) else "changed a row"
         reason = f"a concurrent transaction {change} after this transaction read it" if error.key else str(error)
         raise SqlError("40001", reason, hint="nothing was written; retry the transaction") from error
     except OutcomeUnknown as error:

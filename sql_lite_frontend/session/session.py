@@ -34,7 +34,6 @@ from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, ArgosyError, PermissionDenied, Unavailable
@@ -120,7 +119,7 @@ class Session:
         parsed, params = self._parse_and_bind(text, parameters)
         point = self._cached_point_query(parsed, params)
         database = self._engine.database
-        instruction = None if point is None else database.pair_read(VERSION_KEY, point[2])
+        instruction = None if point is None else database.pair_read(self._engine.version_key, point[2])
         if point is None or instruction is None:
             return None
         return self._point_result(parsed, params, point, database.values_from_reply(send_nowait(instruction)))
@@ -333,7 +332,7 @@ class Session:
         """Execute a query. Outside a transaction, a point query reads the row and catalog version in one request."""
         point = self._cached_point_query(parsed, params) if self.transaction is None else None
         if point is not None:
-            values = yield from self._engine.database.get_pair(VERSION_KEY, point[2])
+            values = yield from self._engine.database.get_pair(self._engine.version_key, point[2])
             result = self._point_result(parsed, params, point, values)
             if result is not None:
                 return result

@@ -58,14 +58,14 @@ def execute_utility(
             return Result(())
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
     if context.is_postgres or isinstance(parsed.statement, TypeChange) or needs_postgres_version(parsed.statement):
-        yield from _require_postgres_version(engine)
+        yield from require_postgres_version(engine)
     text = parsed.text if context.is_postgres else (yield from respelled_text(context, parsed.statement, parsed.text))
     if text != parsed.text:
         parsed = engine.parse(text)
     return Result((), (yield from change_schema(parsed, params, context)))
 
 
-def _require_postgres_version(engine: EngineResources) -> Coro[None]:
+def require_postgres_version(engine: EngineResources) -> Coro[None]:
     """Raise 0A000 while the cluster could still be rolled back to a release that cannot read the new descriptors."""
     if engine.cluster_version < POSTGRES_VERSION:
         engine.cluster_version = yield from fetch_cluster_version(engine.database)

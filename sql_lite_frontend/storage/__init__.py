@@ -5,6 +5,7 @@ descriptor_encoding.py  their stored form
 versions.py             which descriptors need a later cluster version
 catalog.py              reads of the catalog, the catalog version and the schema cache
 catalog_writes.py       changes to the catalog
+databases.py            the databases that CREATE DATABASE adds, each with a catalog of its own
 counters.py             the counters of sequences and row ids
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space
 row_encoding.py         the format of row values

@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.enums import EnumType
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PLAN_CACHE_SIZE
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_table
 from argosy.sql.storage.descriptors import Check, Column, ForeignKey, Index, Reference, Sequence, Table, View
@@ -140,10 +141,12 @@ class Schema:
 class SchemaCache:
     """The schemas of the last few catalog versions. `latest` is the one seen most recently.
 
-    A running statement keeps its own reference to its schema, so eviction does not affect it.
+    A running statement keeps its own reference to its schema, so eviction does not affect it. A database that
+    `can_be_dropped` has a catalog version for as long as it exists.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, can_be_dropped: bool = False) -> None:
+        self._can_be_dropped = can_be_dropped
         self._versions: OrderedDict[bytes | None, Schema] = OrderedDict()
         self.latest = Schema()
 
@@ -152,6 +155,8 @@ class SchemaCache:
         version = yield from transaction.get(VERSION_KEY, prefetch_key)
         schema = self._versions.get(version)
         if schema is None:
+            if version is None and self._can_be_dropped:
+                raise SqlError("57P01", "terminating connection because its database was dropped")
             schema = self._versions[version] = Schema(version)
             if len(self._versions) > SCHEMA_CACHE_SIZE:
                 self._versions.popitem(last=False)

@@ -19,6 +19,9 @@ collide with keys of the key-value API.
     0, 14, name                                the descriptor of an enum type
     0, 15, name                                the name of an extension that was created
     0, 20                                      the heartbeat of the schema change that has raised the fence
+    0, 30, name                                the id of a created database
+    0, 31, name                                the name of a dropped database
+    0, 32, database id, 0, …                   the catalog of a created database (databases.py)
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
 leading columns form one span. Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded text
@@ -161,6 +164,14 @@ NEXT_ID_KEY = index_prefix(CATALOG_TABLE_ID, 1)
 TABLES_PREFIX = index_prefix(CATALOG_TABLE_ID, 2)
 
 
+CATALOGS_PREFIX = index_prefix(CATALOG_TABLE_ID, 32)
+
+
+def is_version_key(key: bytes | None) -> bool:
+    """Return whether a stored key is the catalog version of any database."""
+    return key == VERSION_KEY or (key is not None and key.startswith(CATALOGS_PREFIX) and key.endswith(VERSION_KEY))
+
+
 def new_version(rng: Callable[[], float]) -> bytes:
     """Return a new catalog version of 64 random bits.
 
@@ -237,9 +248,17 @@ def extension_key(name: str) -> bytes:
     return EXTENSIONS_PREFIX + encode_value(name)
 
 
+COUNTERS_PREFIX = index_prefix(CATALOG_TABLE_ID, 10)
+
+
+def new_counter_id(rng: Callable[[], float]) -> int:
+    """Return a random id for the counter of a sequence."""
+    return int(rng() * 2**31) << 32 | int(rng() * 2**32)
+
+
 def sequence_counter_key(counter_id: int) -> bytes:
     """Return the key of a sequence's counter."""
-    return index_prefix(CATALOG_TABLE_ID, 10) + encode_integer(counter_id)
+    return COUNTERS_PREFIX + encode_integer(counter_id)
 
 
 def row_counter_key(storage_id: int) -> bytes:

@@ -9,7 +9,9 @@ from typing import Any, NamedTuple
 from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import Rows
+from argosy.sql.storage.databases import DEFAULT_NAMES
 from argosy.sql.system.objects import (
+    DATABASE_OID,
     FIRST_ROLE_OID,
     NAMESPACES,
     OWNER_OID,
@@ -82,6 +84,10 @@ class SystemContext(ABC):
         """Return the last value that was drawn from a sequence, or None if there is none."""
 
     @abstractmethod
+    def created_databases(self) -> dict[str, int]:
+        """Return the ids of the databases other than the default one, by name."""
+
+    @abstractmethod
     def setting(self, name: str) -> str:
         """Return the value of a setting."""
 
@@ -93,6 +99,17 @@ class SystemContext(ABC):
     def objects(self) -> CatalogObjects:
         """The relations and constraints."""
         return self.cache().objects
+
+    @property
+    def database_oid(self) -> int:
+        """The OID of the session's database."""
+        return DATABASE_OID + self.backend.database_id
+
+    @cached_property
+    def databases(self) -> dict[str, int]:
+        """The OIDs of all databases by name. A session in the default database sees it under the name that it used."""
+        default = DEFAULT_NAMES[0] if self.backend.database_id else self.backend.database
+        return {name: DATABASE_OID + each for name, each in ({default: 0} | self.created_databases()).items()}
 
     @cached_property
     def search_path(self) -> list[str]:

@@ -30,6 +30,26 @@ class Keyspace:
         return self.range_key(key[:-1]) + b"\x00" if key[-1:] == b"\x00" else self.range_key(key)
 
 
+class RedirectingKeyspace(Keyspace):
+    """A keyspace that stores the keys with the prefix `moved` behind `target`, unless they have an `exempt` prefix.
+
+    Scans and errors give keys as they are stored. `target` is exempt, so those keys can be passed in again. A span must
+    not have both moved and other keys.
+    """
+
+    __slots__ = ("_exempt", "_moved", "_target")
+
+    def __init__(self, prefix: bytes, moved: bytes, exempt: tuple[bytes, ...], target: bytes) -> None:
+        assert target.startswith(exempt), "a stored key must not be moved again"
+        super().__init__(prefix)
+        self._moved, self._exempt, self._target = moved, exempt, target
+
+    def range_key(self, key: bytes) -> bytes:
+        """Validate a key and return its range key. Raises BadInput."""
+        is_moved = key.startswith(self._moved) and not key.startswith(self._exempt)
+        return super().range_key(self._target + key if is_moved else key)
+
+
 def check_value(value: bytes) -> None:
     """Raise BadInput unless `value` is bytes within the size limit."""
     if type(value) is not bytes:

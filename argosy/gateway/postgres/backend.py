@@ -227,7 +227,10 @@ class Backend:
                 return
         except Exception as later:
             error = self._to_sql_error(later)
-        self._report(error)
+        if error.state == "57P01":  # The database was dropped.
+            self._end_with(error)
+        else:
+            self._report(error)
 
     def _to_sql_error(self, error: Exception) -> SqlError:
         if isinstance(error, SqlError):

@@ -18,6 +18,7 @@ from argosy.gateway.postgres.connection import Connection, Shared
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.runtime.sql_workspace import system_workspace
 from argosy.sql.base.errors import SqlError
@@ -25,13 +26,14 @@ from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
+from argosy.sql.storage.databases import resolve_database
 from argosy.txn.protocol.errors import Unavailable
 
 STARTING_MAX: Final = 1_000  # Beyond so many other connections, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
 ACCESS_CHECK_SECONDS: Final = 1.0
 ACCEPT_RETRY_SECONDS: Final = 0.1  # the pause when the process has no file descriptor left
-ENGINES_MAX: Final = 32  # Only so many users keep their caches while they have no connection.
+ENGINES_MAX: Final = 32  # Only so many engines keep their caches while they have no connection.
 _PID_BYTES: Final = 4
 
 
@@ -59,7 +61,7 @@ def _role_of(user: User, rules: AccessRules) -> Role:
 
 
 class _Server:
-    """The connections of one listener, and an engine for each of their users."""
+    """The connections of one listener, and an engine for each of their users in each database."""
 
     def __init__(self, gateway: Gateway, is_public: bool) -> None:
         tls_dir = gateway.config.tls_dir
@@ -68,7 +70,8 @@ class _Server:
         self._workspace = system_workspace()
         self._workspace.clock = Clock().now
         self._started_at = wall_time()
-        self._engines: dict[int | None, PostgresEngine] = {}  # by user number, the most recently used last
+        # By user number and database id, the most recently used last.
+        self._engines: dict[tuple[int | None, int], PostgresEngine] = {}
         self._starting: dict[trio.CancelScope, None] = {}  # oldest first
         self._connections: dict[bytes, Connection] = {}  # by process id
 
@@ -121,11 +124,12 @@ class _Server:
             connection.cancel()
 
     async def _serve_client(self, channel: Channel, client: Client) -> None:
+        database_id = await self._find_database(client.database)
         if len(self._connections) >= CONNECTIONS_MAX:
             hint = f"a gateway serves {CONNECTIONS_MAX} connections; use smaller pools, or connect to another node"
             raise SqlError("53300", "sorry, too many clients already", hint=hint)
         pid = self._new_pid()
-        engine = self._engine_of(client.user)
+        engine = self._engine_of(client.user, database_id)
         rights = replace(self._rights_of(client.user), started_at=self._started_at, addresses=channel.addresses())
         session = PostgresSession(engine, client.name, client.database, int.from_bytes(pid), client.options, rights)
         connection = self._connections[pid] = Connection(self._shared, channel, client, session, pid + os.urandom(4))
@@ -133,6 +137,13 @@ class _Server:
             await connection.serve()
         finally:
             del self._connections[pid]
+
+    async def _find_database(self, name: str) -> int:
+        gateway = self._shared.gateway
+        try:
+            return await gateway.run(resolve_database(gateway.database.with_keyspace(SQL_SPACE), name))
+        except Unavailable as error:
+            raise SqlError("57P03", f'cannot look up the database "{name}": {error}') from None
 
     def _rights_of(self, user: User | None) -> Backend:
         """Return the rights that the system tables report. It is the nodes that enforce them."""
@@ -153,14 +164,14 @@ class _Server:
             if pid not in self._connections:
                 return pid
 
-    def _engine_of(self, user: User | None) -> PostgresEngine:
+    def _engine_of(self, user: User | None, database_id: int) -> PostgresEngine:
         """Return a user's engine. Its cached schema and its background work must not serve anyone else."""
-        number, database = None if user is None else user.number, self._shared.gateway.database
-        engine = self._engines.pop(number, None)
+        key, database = (None if user is None else user.number, database_id), self._shared.gateway.database
+        engine = self._engines.pop(key, None)
         if engine is None:
-            engine = PostgresEngine(database.router)
+            engine = PostgresEngine(database.router, database_id)
             engine.workspace, engine.database.context.clock = self._workspace, database.context.clock
-        self._engines[number] = engine
+        self._engines[key] = engine
         if len(self._engines) > ENGINES_MAX:
             del self._engines[next(iter(self._engines))]
         return engine

@@ -39,6 +39,7 @@ class Backend:
 
     user: str = "argosy"
     database: str = "argosy"
+    database_id: int = 0  # 0 for the default database
     process_id: int = 0
     is_admin: bool = True
     can_write: bool = True

@@ -10,6 +10,7 @@ from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Schema, Sequence, Table, View, all_enums, all_extensions
 from argosy.sql.storage.counters import sequence_counter
+from argosy.sql.storage.databases import created_databases
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
 from argosy.sql.system.context import CatalogCache, Size, SystemContext, TableRows
@@ -45,6 +46,7 @@ class StatementContext(SystemContext):
         self._wait = wait
         self._sizes: dict[int, Size] = {}
         self._last_values: dict[int, int | None] = {}
+        self._databases: dict[str, int] | None = None
         self._restarts = 0
 
     def table(self, schema: str, name: str) -> TableRows:
@@ -72,6 +74,10 @@ class StatementContext(SystemContext):
             self._wait(partial(self._read_last_values, self._wanted(sequence, self.objects.sequences)))
         return self._last_values[sequence.oid]
 
+    def created_databases(self) -> dict[str, int]:
+        """Return the ids of the databases other than the default one, by name."""
+        return self._wait(self._read_databases) if self._databases is None else self._databases
+
     def setting(self, name: str) -> str:
         """Return the value of a setting."""
         return self._state.setting(name)
@@ -93,6 +99,9 @@ class StatementContext(SystemContext):
         objects, transaction = CatalogObjects(descriptors), self._state.transaction
         objects.add_types((yield from all_enums(transaction)), (yield from all_extensions(transaction)))
         self._schema.system_catalog = CatalogCache(objects)
+
+    def _read_databases(self) -> Coro[None]:
+        self._databases = yield from created_databases(self._state.transaction)
 
     def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
         estimates = self._state.table_sizes

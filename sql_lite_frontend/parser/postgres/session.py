@@ -10,6 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres import dml
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, rule, strings, unsupported, unwrap
+from argosy.sql.parser.postgres.schema import databases
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.utility import postgres_ast
 from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS, COLUMN_OPTIONS, TEXT_OPTIONS
@@ -233,4 +234,5 @@ RULES = {
     "LockStmt": rule(_lock, "relations", "mode", "nowait"),
     "UnlistenStmt": rule(lambda *_: (postgres_ast.NoEffect(), "UNLISTEN"), "conditionname"),
     "CheckPointStmt": rule(lambda *_: (postgres_ast.NoEffect(), "CHECKPOINT")),
+    **databases.RULES,
 }

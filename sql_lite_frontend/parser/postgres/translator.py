@@ -115,7 +115,7 @@ class Translator(ExpressionBudget):
         return table
 
     def relation_name(self, range_var: Node) -> ast.TableName:
-        """Translate a RangeVar or its fields. A database name is ignored, because every name means this cluster."""
+        """Translate a RangeVar or its fields. A database name is ignored."""
         fields = range_var.get("RangeVar", range_var)
         name, schema, location = fields["relname"], fields.get("schemaname", ""), self.location(fields)
         if schema not in ("", PUBLIC) and not find_system_relation(schema, name):

@@ -97,6 +97,22 @@ class Copy:
 
 
 @dataclass(frozen=True, slots=True)
+class CreateDatabase:
+    """A CREATE DATABASE statement."""
+
+    name: str
+    template: str
+
+
+@dataclass(frozen=True, slots=True)
+class DropDatabase:
+    """A DROP DATABASE statement."""
+
+    name: str
+    if_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
 class NoEffect:
     """A statement that has nothing to do here, such as VACUUM, LOCK or UNLISTEN. Its `tables` must exist.
 

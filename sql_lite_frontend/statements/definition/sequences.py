@@ -26,7 +26,7 @@ from argosy.sql.storage.catalog_writes import (
     put_sequence,
     put_table,
 )
-from argosy.sql.storage.key_encoding import sequence_counter_key, sequence_key
+from argosy.sql.storage.key_encoding import new_counter_id, sequence_counter_key, sequence_key
 
 TYPE_RANGES = {"SMALLINT": (-(2**15), 2**15 - 1), "INTEGER": (-(2**31), 2**31 - 1), "": (INTEGER_MIN, INTEGER_MAX)}
 
@@ -62,17 +62,13 @@ def create_owned_sequence(
 
 def _new_sequence(name: str, options: dict[str, Any], state: TransactionState, rng: Rng) -> Coro[Sequence]:
     yield from _require_unused(name, state)
-    sequence = Sequence((yield from allocate_id(state.transaction)), name, counter_id=_new_counter_id(rng))
+    sequence = Sequence((yield from allocate_id(state.transaction)), name, counter_id=new_counter_id(rng))
     return _with_options(sequence, {"minimum": None, "maximum": None, "start": None, **options})
 
 
 def _require_unused(name: str, state: TransactionState) -> Coro[None]:
     if kind := (yield from Schema(caching=False).kind_of(state.transaction, name)):
         raise SqlError("42P07", f"{kind} {name} already exists")
-
-
-def _new_counter_id(rng: Rng) -> int:
-    return int(rng() * 2**31) << 32 | int(rng() * 2**32)
 
 
 def _with_options(sequence: Sequence, options: dict[str, Any]) -> Sequence:
@@ -115,7 +111,7 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
     sequence = _with_options(old, options)
     if "restart" in options:
         _drop_counter(old, state)
-        sequence = replace(sequence, counter_id=_new_counter_id(rng))
+        sequence = replace(sequence, counter_id=new_counter_id(rng))
     elif sequence.start != old.start and old.restart is None:  # START alone does not move the sequence.
         sequence = replace(sequence, restart=old.start)
     if "owner" in options:

@@ -44,8 +44,8 @@ class Fence:
         self.version = version = new_version(router.rng) + encode_plain(tuple(sorted(tables)))
 
         def write(transaction: KvTransaction) -> Coro[bool]:
-            current = (yield from transaction.get(VERSION_KEY)) or b""
-            is_free = len(current) <= VERSION_BYTES or current == own
+            current = yield from transaction.get(VERSION_KEY)  # It is missing once the database is dropped.
+            is_free = current is not None and (len(current) <= VERSION_BYTES or current == own)
             if is_free:
                 yield from _write_version(version, transaction)
             return is_free

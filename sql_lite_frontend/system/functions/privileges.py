@@ -14,7 +14,7 @@ from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation, require_attribute
 from argosy.sql.system.functions.lookup import to_alias, type_name
-from argosy.sql.system.objects import DATABASE_OID, NAMESPACES, OWNER_OID
+from argosy.sql.system.objects import NAMESPACES, OWNER_OID
 
 _NOBODY = Role(PUBLIC, 0, False, False, False)
 _COLUMN_WRITES = "insert update references"
@@ -75,10 +75,8 @@ def _is_writable(context: SystemContext, kind: str, target: str | int) -> bool |
         return False if type_name(context, to_alias("regtype", context, target)) else None
     if kind == "function":
         return False if to_alias("regprocedure", context, target) in builtins.functions() else None
-    oids_by_name = {
-        "schema": NAMESPACES, "database": {context.backend.database: DATABASE_OID}, "language": builtins.LANGUAGES,
-        "tablespace": builtins.TABLESPACES,
-    }.get(kind, {})  # fmt: skip
+    builtin = {"schema": NAMESPACES, "language": builtins.LANGUAGES, "tablespace": builtins.TABLESPACES}
+    oids_by_name = context.databases if kind == "database" else builtin.get(kind, {})
     if isinstance(target, str) and target not in oids_by_name:
         state = {"schema": "3F000", "database": "3D000"}.get(kind, "42704")
         raise SqlError(state, f'{kind.replace("_", " ")} "{target[:63]}" does not exist')

@@ -16,7 +16,6 @@ from argosy.sql.base.values import INTEGER_MAX, micros_to_timestamp, to_text
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
-from argosy.sql.system.objects import DATABASE_OID
 
 ENCODINGS = {0: "SQL_ASCII", UTF8: "UTF8", 8: "LATIN1", 16: "LATIN9", 24: "WIN1252"}
 UNITS = ("bytes", "kB", "MB", "GB", "TB", "PB")
@@ -54,10 +53,13 @@ def _total_size(context: SystemContext) -> int:
     return sum(_relation_size(True, True, context, each.oid) or 0 for each in context.objects.tables)
 
 
-def _database_size(context: SystemContext, database: str | int) -> int:
-    if database not in (context.backend.database, DATABASE_OID):
+def _database_size(context: SystemContext, database: str | int) -> int | None:
+    """Return the size of the session's database, or None for another one."""
+    if database in (context.backend.database, context.database_oid):
+        return _total_size(context)
+    if database not in (*context.databases, *context.databases.values()):
         raise SqlError("3D000", f'database "{str(database)[:63]}" does not exist')
-    return _total_size(context)
+    return None
 
 
 def _tablespace_size(context: SystemContext, tablespace: str | int) -> int:

@@ -1,4 +1,4 @@
-"""The views of pg_catalog, and its tables about users and the database."""
+"""The views of pg_catalog, and its tables about users and databases."""
 
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
@@ -10,7 +10,7 @@ from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.lookup import to_alias
-from argosy.sql.system.objects import DATABASE_OID, OWNER_OID
+from argosy.sql.system.objects import OWNER_OID
 from argosy.sql.system.printing.definitions import index_definition, view_definition
 from argosy.sql.system.rows.registry import Lifetime, Row, rows_of
 from argosy.sql.system.rows.relations import sequence_type
@@ -85,11 +85,11 @@ def _index_statistics(context: SystemContext) -> Iterator[Row]:
 
 @rows_of("pg_database pg_stat_database", Lifetime.STATEMENT)
 def _databases(context: SystemContext) -> Iterator[Row]:
-    yield dict(
-        oid=DATABASE_OID, datid=DATABASE_OID, datname=context.backend.database, datdba=OWNER_OID, encoding=UTF8,
-        datlocprovider="c", datallowconn=True, datconnlimit=-1, dattablespace=DEFAULT_TABLESPACE_OID, datcollate="C",
-        datctype="C.UTF-8",
-    )  # fmt: skip
+    for name, oid in context.databases.items():
+        yield dict(
+            oid=oid, datid=oid, datname=name, datdba=OWNER_OID, encoding=UTF8, datlocprovider="c", datallowconn=True,
+            datconnlimit=-1, dattablespace=DEFAULT_TABLESPACE_OID, datcollate="C", datctype="C.UTF-8",
+        )  # fmt: skip
 
 
 @rows_of("pg_authid", Lifetime.STATEMENT)
@@ -97,7 +97,8 @@ def _authorizations(context: SystemContext) -> Iterator[Row]:
     for oid, each in context.roles.items():
         yield dict(
             oid=oid, rolname=each.name, rolsuper=each.is_admin, rolinherit=True, rolcreaterole=each.is_admin,
-            rolcreatedb=False, rolcanlogin=each.can_login, rolreplication=False, rolbypassrls=False, rolconnlimit=-1,
+            rolcreatedb=each.can_write and each.can_login, rolcanlogin=each.can_login, rolreplication=False,
+            rolbypassrls=False, rolconnlimit=-1,
         )  # fmt: skip
 
 
@@ -125,8 +126,9 @@ def _users(context: SystemContext) -> Iterator[Row]:
 def _activity(context: SystemContext) -> Iterator[Row]:
     backend = context.backend
     yield dict(
-        datid=DATABASE_OID, datname=backend.database, pid=backend.process_id, usesysid=OWNER_OID, usename=backend.user,
-        application_name=context.setting("application_name"), state="active", backend_type="client backend",
+        datid=context.database_oid, datname=backend.database, pid=backend.process_id, usesysid=OWNER_OID,
+        usename=backend.user, application_name=context.setting("application_name"), state="active",
+        backend_type="client backend",
     )  # fmt: skip
 
 

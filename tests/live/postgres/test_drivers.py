@@ -205,3 +205,12 @@ def test_nul_from_the_other_dialect_leaves_messages_intact(server, connection):
     assert connection.execute("SELECT note FROM with_nul").fetchone() == ("a\0b",)
     with pytest.raises(errors.InvalidTextRepresentation, match="a\ufffdb"):
         connection.execute("SELECT note::integer FROM with_nul")
+
+
+def test_dropping_a_database_ends_its_connections(server, connection):
+    connection.execute("CREATE DATABASE doomed")
+    with server.connect(dbname="doomed") as other:
+        connection.execute("DROP DATABASE doomed")
+        with pytest.raises(psycopg.errors.AdminShutdown):
+            other.execute("CREATE TABLE leftovers (id integer)")
+        assert other.broken

@@ -1,0 +1,148 @@
+"""The databases that CREATE DATABASE adds to the default one.
+
+A database is a catalog of its own. Storage ids are unique in the cluster, so rows, counters, leases and drop markers
+have the same keys in every database, and ranges, garbage collection and backups need not know about databases. An
+engine's keyspace moves all other catalog keys under the prefix of its database.
+
+A created database has a catalog version from its creation until it is dropped. Every statement reads that key, so the
+drop conflicts with the transactions that write, and later statements find the key missing.
+"""
+
+from dataclasses import replace
+
+from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.errors import SqlError
+from argosy.sql.storage import key_encoding as keys
+from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
+from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor, encode_table
+from argosy.sql.storage.descriptors import Sequence
+from argosy.sql.storage.unpublished.transaction import LoadingTransaction
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.keyspace import Keyspace, RedirectingKeyspace
+from argosy.txn.client.transaction import KvTransaction, Row
+
+DEFAULT_DATABASE_ID = 0
+DEFAULT_NAMES = ("argosy", "postgres")  # They always mean the default database.
+EMPTY_TEMPLATES = ("template0", "template1")
+RESERVED_NAMES = (*DEFAULT_NAMES, *EMPTY_TEMPLATES)
+DATABASES_MAX = 1_000
+
+_NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 30)
+_DROPPED_NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 31)
+_SHARED_PREFIXES = (
+    keys.NEXT_ID_KEY, keys.DROPPED_PREFIX, keys.LEASES_PREFIX, keys.COUNTERS_PREFIX,
+    _NAMES_PREFIX, _DROPPED_NAMES_PREFIX, keys.CATALOGS_PREFIX,
+)  # fmt: skip
+
+
+def catalog_prefix(database_id: int) -> bytes:
+    """Return the bytes that precede the catalog keys of a created database."""
+    return keys.CATALOGS_PREFIX + keys.encode_integer(database_id)
+
+
+def keyspace_of(database_id: int) -> Keyspace:
+    """Return the keyspace in which a created database has the key layout of the default one."""
+    catalog = keys.table_prefix(keys.CATALOG_TABLE_ID)
+    return RedirectingKeyspace(SQL_SPACE, catalog, _SHARED_PREFIXES, catalog_prefix(database_id))
+
+
+def missing_database(name: str) -> SqlError:
+    """Return the error for a name that no created database has."""
+    return SqlError("3D000", f'database "{name}" does not exist')
+
+
+def resolve_database(database: KvDatabase, name: str) -> Coro[int]:
+    """Return the id of the database for a connection to `name`. Raises 3D000 if that was dropped."""
+    if name in RESERVED_NAMES:
+        return DEFAULT_DATABASE_ID
+    stored, dropped = yield from database.get_many((_name_key(name), _dropped_name_key(name)))
+    if dropped is not None:
+        raise missing_database(name).for_postgres(detail="It was dropped.")
+    return DEFAULT_DATABASE_ID if stored is None else int(decode_plain(stored)[1])
+
+
+def created_databases(transaction: KvTransaction) -> Coro[dict[str, int]]:
+    """Return the ids of the created databases by name."""
+    return dict(decode_plain(value) for _, value in (yield from _scan(transaction, _NAMES_PREFIX)))
+
+
+def create_database(name: str, template: str, loading: LoadingTransaction, rng: Rng) -> Coro[None]:
+    """Create a database that is empty, or a copy of the created database `template`. Raises SqlError."""
+    transaction, existing = loading.kv, (yield from created_databases(loading.kv))
+    if name in existing or name in RESERVED_NAMES:
+        raise SqlError("42P04", f'database "{name}" already exists')
+    if len(existing) >= DATABASES_MAX:
+        raise SqlError("54000", f"a cluster can have at most {DATABASES_MAX} databases", hint="drop an unused one")
+    if template in DEFAULT_NAMES:
+        raise SqlError("0A000", "the default database is not supported as a template", hint="use pg_dump")
+    if template not in existing and template not in EMPTY_TEMPLATES:
+        raise SqlError("3D000", f'template database "{template}" does not exist')
+    database_id = yield from allocate_id(transaction)
+    prefix = catalog_prefix(database_id)
+    if template in existing:
+        yield from _copy_catalog(catalog_prefix(existing[template]), prefix, loading, rng)
+    transaction.put(prefix + keys.VERSION_KEY, keys.new_version(rng))
+    transaction.put(_name_key(name), encode_plain((name, database_id)))
+    transaction.delete(_dropped_name_key(name))
+
+
+def _copy_catalog(source: bytes, target: bytes, loading: LoadingTransaction, rng: Rng) -> Coro[None]:
+    """Copy a catalog, and give its tables and sequences copies of their rows and counters.
+
+    The source is read from a snapshot of its own, so that its writers cannot abort the copy.
+    """
+    snapshot = loading.database.begin()
+    rows = yield from _scan(snapshot, source)
+    if (yield from snapshot.get(source + keys.VERSION_KEY)) is None:
+        raise SqlError("3D000", "the template database was dropped")
+    for stored_key, value in rows:
+        key = stored_key.removeprefix(source)
+        if key.startswith(keys.TABLES_PREFIX):
+            table, storage_id = decode_table(value), (yield from allocate_id(loading.kv))
+            loading.add_storage(keys.table_prefix(storage_id))
+            yield from _copy_rows(snapshot, keys.table_prefix(table.storage_id), keys.table_prefix(storage_id), loading)
+            value = encode_table(replace(table, storage_id=storage_id))
+        elif key.startswith(keys.SEQUENCES_PREFIX):
+            sequence, counter_id = decode_descriptor(Sequence, value), keys.new_counter_id(rng)
+            if position := (yield from snapshot.get(keys.sequence_counter_key(sequence.counter_id))):
+                loading.put(keys.sequence_counter_key(counter_id), position)
+            value = encode_descriptor(replace(sequence, counter_id=counter_id))
+        loading.put(target + key, value)
+
+
+def _copy_rows(snapshot: KvTransaction, source: bytes, target: bytes, loading: LoadingTransaction) -> Coro[None]:
+    start: bytes | None = source
+    while start is not None:
+        page = yield from snapshot.scan_page(start, keys.prefix_end(source))
+        loading.write_many({target + key.removeprefix(source): value for key, value in page.rows})
+        yield from loading.checkpoint()
+        start = page.resume_key
+
+
+def drop_database(name: str, transaction: KvTransaction) -> Coro[bool]:
+    """Drop a created database, and mark all its keys for the purge. Returns False if there is none of that name."""
+    stored = yield from transaction.get(_name_key(name))
+    if stored is None:
+        return False
+    prefix = catalog_prefix(decode_plain(stored)[1])
+    for _, value in (yield from _scan(transaction, prefix + keys.TABLES_PREFIX)):
+        mark_dropped(keys.table_prefix(decode_table(value).storage_id), transaction)
+    for _, value in (yield from _scan(transaction, prefix + keys.SEQUENCES_PREFIX)):
+        mark_dropped(keys.sequence_counter_key(decode_descriptor(Sequence, value).counter_id), transaction)
+    mark_dropped(prefix, transaction)
+    transaction.write_many({prefix + keys.VERSION_KEY: None, _name_key(name): None, _dropped_name_key(name): b""})
+    return True
+
+
+def _scan(transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:
+    return transaction.scan(prefix, keys.prefix_end(prefix))
+
+
+def _name_key(name: str) -> bytes:
+    return _NAMES_PREFIX + keys.encode_value(name)
+
+
+def _dropped_name_key(name: str) -> bytes:
+    return _DROPPED_NAMES_PREFIX + keys.encode_value(name)

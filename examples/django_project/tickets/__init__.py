@@ -1,0 +1,1 @@
+"""Events with a limited number of seats, and their bookings."""

@@ -1,0 +1,1 @@
+"""The history of the schema, written by `manage.py makemigrations`."""

@@ -186,7 +186,8 @@ def test_the_catalog_feeds_other_statements(pg):
     pg("CREATE VIEW mine AS SELECT relname FROM pg_class WHERE relnamespace = 2200")
     pg("CREATE TABLE copied AS SELECT amname FROM pg_am")
     pg("INSERT INTO copied SELECT relname FROM mine")
-    assert pg("SELECT * FROM copied ORDER BY 1") == [("btree",), ("copied",), ("heap",), ("mine",)]
+    names = ["brin", "btree", "copied", "gin", "gist", "heap", "mine", "spgist"]
+    assert pg("SELECT * FROM copied ORDER BY 1") == [(each,) for each in names]
 
 
 def test_a_correlated_subquery_finds_its_rows_by_key(pg):

@@ -85,7 +85,7 @@ def _is_writable(context: SystemContext, kind: str, target: str | int) -> bool |
 
 
 def _has_privilege(kind: str, context: SystemContext, *arguments: Any) -> bool | None:
-    user, target, privileges = arguments if len(arguments) == 3 else (OWNER_OID, *arguments)
+    user, (target, privileges) = arguments[0] if len(arguments) == 3 else OWNER_OID, arguments[-2:]
     role, is_writable = _role(context, user), _is_writable(context, kind, target)
     return None if is_writable is None else _holds_any(role, kind, privileges, is_writable)
 

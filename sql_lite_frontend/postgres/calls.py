@@ -19,32 +19,41 @@ if TYPE_CHECKING:
 
 VOID = ""
 SLEEP_SECONDS_MAX = 1e9
+_SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock")
 
 
 class PostgresCalls:
     """The calls of one statement, over all its attempts.
 
-    1. `_results` holds the outcomes of its operations on locks. An attempt replays them, so that each happens once.
+    1. `_results` holds the outcomes of its operations on locks, by function and key. An attempt replays them, so that
+       each happens once. After a conflict, an attempt reads other rows, and may no longer ask for all of them.
     2. A sleep only adds to `_owed`, which is slept before the next operation on a lock or at the end of the statement.
        `_slept` is the part that earlier attempts have done.
     """
 
     def __init__(self, session: "PostgresState") -> None:
         self._session = session
-        self._results: list[bool] = []
-        self._replayed = 0
+        self._results: dict[tuple[str, Key], list[bool]] = {}
+        self._replayed: dict[tuple[str, Key], int] = {}
         self._owed = self._slept = 0.0
 
     def start_statement(self) -> None:
         """Forget the previous statement."""
-        self._results, self._slept = [], 0.0
+        self._results, self._slept = {}, 0.0
 
     def start_attempt(self) -> None:
         """Begin to replay the calls."""
-        self._replayed, self._owed = 0, 0.0
+        self._replayed, self._owed = {}, 0.0
 
     def finish(self) -> Coro[None]:
-        """Sleep for the time that is owed."""
+        """Sleep for the time that is owed, and undo the session's locks that only an earlier attempt has taken."""
+        yield from self._sleep()
+        for (name, key), results in self._results.items():
+            while name in _SESSION_LOCKS and len(results) > self._replayed.get((name, key), 0):
+                if results.pop():
+                    yield from self._session.locks.unlock(key)
+
+    def _sleep(self) -> Coro[None]:
         if (seconds := min(self._owed, SLEEP_SECONDS_MAX) - self._slept) > 0:
             yield from Wait(Signal(), seconds)  # Unlike a Sleep, this frees its timer when it is cancelled.
             self._slept += seconds
@@ -63,13 +72,14 @@ class PostgresCalls:
                 return VOID
         if "advisory" not in name:
             return NotImplemented
-        if self._replayed == len(self._results):
+        results, position = self._results.get((name, arguments), ()), self._replayed.get((name, arguments), 0)
+        if position == len(results):
             wait(partial(self._use_lock, name, arguments, state))
-        self._replayed += 1
-        return self._results[self._replayed - 1] if "try" in name or name.endswith("unlock") else VOID
+        self._replayed[name, arguments] = position + 1
+        return results[position] if "try" in name or name.endswith("unlock") else VOID
 
     def _use_lock(self, name: str, key: Key, state: TransactionState) -> Coro[None]:
-        yield from self.finish()
+        yield from self._sleep()
         locks = self._session.locks
         if name == "pg_advisory_unlock_all":
             result = yield from locks.unlock_all()
@@ -79,4 +89,4 @@ class PostgresCalls:
         else:
             timeout = seconds_of(state.setting("lock_timeout"))
             result = yield from locks.acquire(key, "xact" in name, "try" not in name, timeout)
-        self._results.append(result)
+        self._results.setdefault((name, key), []).append(result)

@@ -1,6 +1,7 @@
 """Advisory locks and pg_sleep."""
 
 from argosy.node.base.coroutine import Gather, Wait
+from argosy.txn.client.commit.committer import TxnCommitter
 from tests.sql.support.postgres_client import simple_query
 
 
@@ -68,3 +69,19 @@ def test_sleeps_add_up_and_leave_the_event_loop_free(pg):
     query = simple_query(pg.session, "SELECT pg_sleep(g) FROM generate_series(-1, 3) g")
     (answer,) = pg.wait(skip_waits(query, waits))
     assert (waits, answer.types, len(answer.rows)) == ([6.0], ["void"], 5)
+
+
+def test_retried_statement_locks_the_keys_of_the_rows_that_it_then_reads(pg, monkeypatch):
+    pg("CREATE TABLE jobs (k integer PRIMARY KEY, taken boolean); INSERT INTO jobs VALUES (1, false), (2, false)")
+    other, commit = pg.connect(), TxnCommitter.commit
+
+    def after_the_other(committer, *arguments):
+        if pg.session.committing:
+            monkeypatch.undo()
+            yield from simple_query(other.session, "UPDATE jobs SET taken = true WHERE k = 1")
+        return (yield from commit(committer, *arguments))
+
+    monkeypatch.setattr(TxnCommitter, "commit", after_the_other)
+    first = "SELECT min(k) FROM jobs WHERE NOT taken"
+    assert pg(f"UPDATE jobs SET taken = true WHERE k = ({first}) RETURNING k, pg_try_advisory_lock(k)") == [(2, True)]
+    assert (is_free(pg, 1), is_free(pg, 2)) == (True, False)

@@ -1,5 +1,6 @@
 """Bound expressions, in which names are resolved and types are known.
 
 nodes.py      the expression tree and functions that traverse it
+value_lists.py  long IN lists of parameters, which are evaluated as sets
 compiler.py   compilation of expressions into Python functions over batches of rows
 """

@@ -8,13 +8,14 @@ Conditions use the last two, which avoids three-valued logic at run time.
 """
 
 import ast
-from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
 from operator import itemgetter
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
+from argosy.sql.expression.value_lists import InSet as InSet
+from argosy.sql.expression.value_lists import as_value_list
 
 Rows = list[tuple[Any, ...]]
 ParamRows = Sequence[tuple[Any, ...]]  # one tuple of parameters per execution
@@ -55,14 +56,6 @@ def _or(parts: list[ast.expr]) -> ast.expr:
     return parts[0] if len(parts) == 1 else ast.BoolOp(ast.Or(), parts)
 
 
-@dataclass(frozen=True, slots=True)
-class InSet:
-    """The result of an IN subquery: its non-NULL values, and whether it also returned NULL."""
-
-    values: Collection[Any]
-    has_null: bool
-
-
 def unwrap_subquery_result(result: Any) -> Any:
     """Return a subquery's result, or raise it if it is a deferred error."""
     if isinstance(result, SqlError):
@@ -88,6 +81,7 @@ class CodeGenerator:
         self._field_refs = field_refs
         self._count = 0
         self._let_names: list[str] = []
+        self._prologue: list[ast.stmt] = []  # statements that run once, before the rows
         self.namespace: dict[str, Any] = {"__builtins__": {}}
 
     def add_global(self, value: Any) -> str:
@@ -117,6 +111,8 @@ class CodeGenerator:
             if expr.strict:
                 return self._strict(expr)
             return call(self.add_global(expr.function), *map(self.value, expr.arguments))
+        if (lookup := self._set_lookup(expr)) is not None:
+            return lookup
         match expr.name:
             case "case":
                 return self._case(expr)
@@ -137,6 +133,15 @@ class CodeGenerator:
                 (left, right), tests = self._all_null_checked(expr.arguments)
                 return ast.IfExp(tests, ast.Compare(left, [COMPARISON_OPS[name]()], [right]), ast.Constant(None))
         return self.is_true(expr)
+
+    def _set_lookup(self, expr: Operation) -> ast.expr | None:
+        """Return code for a long `x IN (…)` of parameters that costs one lookup for each row, or else None."""
+        listed = as_value_list(expr) if self._field_refs else None  # Without fields, `given` may vary by row.
+        if listed is None:
+            return None
+        name, build = self.new_temp(), self.add_global(listed.to_set)
+        self._prologue.append(ast.Assign([ast.Name(name, ast.Store())], call(build, load(PARAMS_VAR))))
+        return call(self.add_global(in_subquery), self.value(listed.tested), load(name))
 
     def _let(self, value: Expression, body: Expression) -> ast.expr:
         """Return code that computes `value` and then `body`, which reads that value through let_value."""
@@ -217,7 +222,7 @@ class CodeGenerator:
             case "and":
                 return _and([self.is_true(each) for each in expr.arguments])
             case "or":
-                return _or([self.is_true(each) for each in expr.arguments])
+                return self._set_lookup(expr) or _or([self.is_true(each) for each in expr.arguments])
             case "not":
                 return self.is_false(expr.arguments[0])
             case "is_null":
@@ -248,7 +253,7 @@ class CodeGenerator:
             match expr.name:
                 case "and":
                     return _or([self.is_false(each) for each in expr.arguments])
-                case "or":
+                case "or" if as_value_list(expr) is None:
                     return _and([self.is_false(each) for each in expr.arguments])
                 case "not":
                     return self.is_true(expr.arguments[0])
@@ -265,7 +270,7 @@ class CodeGenerator:
         definition = ast.FunctionDef(
             name="run",
             args=ast.arguments([], [ast.arg(name) for name in arguments], None, [], [], None, []),
-            body=body,
+            body=[*self._prologue, *body],
             decorator_list=[],
         )
         module = ast.fix_missing_locations(ast.Module([definition], []))

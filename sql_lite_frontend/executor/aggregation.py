@@ -11,16 +11,28 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.executor.operators import Append, ExecutionContext, MemoryBudget, Operator, OperatorFactory, PacedScan
+from argosy.sql.executor.operators import (
+    Append,
+    ExecutionContext,
+    MemoryBudget,
+    MemoryTracker,
+    Operator,
+    OperatorFactory,
+    PacedScan,
+)
 from argosy.sql.executor.query.distinct import HashDistinct
 from argosy.sql.executor.spill.spool import Partitions, Spool
+from argosy.sql.executor.spill.workspace import estimate_row_bytes
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_non_null_values, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.functions import aggregate as functions
+from argosy.sql.functions.accumulators import Collector
 from argosy.sql.functions.aggregate import DistinctAggregate
 from argosy.sql.planner import plan
 
 Groups = dict[tuple[Any, ...], list[Any]]  # the accumulators of each key
+
+LONG_COLLECTION = 10_000  # Sorting and combining more values than this takes longer than a few turns.
 
 
 class CompiledAggregation:
@@ -43,6 +55,10 @@ class HashAggregate:
         self._source = source
         self._aggregation = aggregation
         self._memory = MemoryBudget(execution)
+        self._collected_count = 0  # the values that aggregates keep until the end
+        self._collected: MemoryTracker | None = None  # Their size is limited only in a process that serves others.
+        if execution.workspace.clock is not None:
+            self._collected = MemoryTracker("the input that aggregates keep", 2 * execution.memory_limit)
         self._overflow: Partitions | None = None
         # The postponed inputs of DISTINCT aggregates, as (number, value), and the number of each such aggregate.
         self._postponed: Spool | None = None
@@ -54,16 +70,18 @@ class HashAggregate:
         """Return the next batch of groups."""
         if self._output is None:
             groups = yield from self._aggregate()
+            execution, batches = self._execution, _result_batches(groups)
+            if self._collected_count > LONG_COLLECTION and execution.workspace.run_in_thread is not None:
+                batches = iter((yield from execution.workspace.compute(partial(list, batches), is_long=True)))
             if self._overflow is None and len(groups) <= BATCH_ROWS:
                 self._output, self.exhausted = Append(), True
-                return next(_result_batches(groups), None)
-            execution = self._execution
+                return next(batches, None)
             rest = (
                 HashAggregate(execution, PacedScan(execution, each.batches()), self._aggregation, self._level + 1)
                 for each in (() if self._overflow is None else self._overflow.spools)
                 if each
             )
-            self._output = Append(PacedScan(execution, _result_batches(groups)), *rest)
+            self._output = Append(PacedScan(execution, batches), *rest)
         rows = yield from self._output.next()
         self.exhausted = self._output.exhausted
         return rows
@@ -119,6 +137,10 @@ class HashAggregate:
             state.update(values)
             if state.holds_values:
                 self._memory.add(list(zip(values, strict=True)))
+                if self._collected is not None and values and isinstance(state, Collector):
+                    self._collected_count += len(values)
+                    sample = values[0] if type(values[0]) is tuple else (values[0],)
+                    self._collected.add_bytes(len(values) * estimate_row_bytes(sample))
 
     def _add_distinct(self, state: DistinctAggregate, values: list[Any]) -> None:
         unseen = [value for value in dict.fromkeys(values) if value not in state.seen]

@@ -289,10 +289,20 @@ def _build_over_source(node: Any, source: OperatorFactory, instrument: Instrumen
 
 def load_tables(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[Tables]:
     """Load the descriptors of all tables that a statement names."""
+    return load_named_tables(table_names(statement), schema, transaction)
+
+
+def load_named_tables(names: Sequence[str], schema: Schema, transaction: KvTransaction) -> Coro[Tables]:
+    """Load the descriptors of these tables."""
     tables = {}
-    for name in dict.fromkeys(_table_names(statement)):
+    for name in names:
         tables[name] = yield from schema.table(transaction, name)
     return tables
+
+
+def table_names(statement: Any) -> list[str]:
+    """Return the distinct names of the tables in a statement."""
+    return list(dict.fromkeys(_table_names(statement)))
 
 
 def _table_names(node: Any) -> Iterator[str]:

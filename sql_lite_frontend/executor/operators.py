@@ -44,6 +44,12 @@ class ExecutionContext:
         """The bytes that one operator may hold in memory."""
         return self.workspace.memory_limit or OPERATOR_MEMORY_MAX
 
+    def decode(self, decoder: Callable[[Any, Sequence[Any]], Rows], pairs: list[Any]) -> Coro[Rows]:
+        """Return the rows that a scan's decoder makes of stored pairs. Its condition can be expensive."""
+        if self.workspace.clock is None:
+            return decoder(pairs, self.params)
+        return (yield from self.workspace.map_rows(decoder, pairs, self.params))
+
     def spool(self) -> Spool:
         """Return an empty sequence of rows that uses memory up to the limit, and then a temporary file."""
         limit = self.memory_limit
@@ -85,17 +91,21 @@ class MemoryBudget:
 class MemoryTracker:
     """An estimate of the memory of rows that cannot move to a temporary file."""
 
-    def __init__(self, label: str) -> None:
-        self._label = label
+    def __init__(self, label: str, limit: int | None = None) -> None:
+        self._label, self._limit = label, limit or OPERATOR_MEMORY_MAX
         self._bytes = 0
 
     def add(self, rows: Sequence[tuple[Any, ...]]) -> None:
         """Account for more rows. Raises 53200 if the total exceeds the limit."""
         if rows:
-            self._bytes += len(rows) * estimate_row_bytes(rows[0])
-            if self._bytes > OPERATOR_MEMORY_MAX:
-                message = f"{self._label} exceeds the memory limit of {OPERATOR_MEMORY_MAX >> 20} MiB"
-                raise SqlError("53200", message, hint="select fewer rows or columns")
+            self.add_bytes(len(rows) * estimate_row_bytes(rows[0]))
+
+    def add_bytes(self, size: int) -> None:
+        """Account for more memory. Raises 53200 if the total exceeds the limit."""
+        self._bytes += size
+        if self._bytes > self._limit:
+            message = f"{self._label} exceeds the memory limit of {self._limit >> 20} MiB"
+            raise SqlError("53200", message, hint="select fewer rows or columns")
 
 
 # -- streaming operators ---------------------------------------------------------------------------------------------
@@ -108,16 +118,17 @@ class MapOperator:
         self._params, self._workspace = execution.params, execution.workspace
         self._source = source
         self._function = function
+        self._rest = Rows()  # the input that did not fit into the previous batch
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
         """Return the next transformed batch."""
-        rows = yield from self._source.next()
+        rows = self._rest or (yield from self._source.next())
         self.exhausted = self._source.exhausted
         if rows is None or self._workspace.clock is None:
             return None if rows is None else self._function(rows, self._params)
-        output = Rows()
-        yield from self._workspace.in_slices(lambda part: output.extend(self._function(part, self._params)), rows)
+        output, self._rest = yield from self._workspace.map_prefix(self._function, rows, self._params)
+        self.exhausted = self.exhausted and not self._rest
         return output
 
 

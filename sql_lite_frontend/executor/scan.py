@@ -201,7 +201,7 @@ class SpanScan:
         self.exhausted = not self._spans
         if self._page_size is not None:
             self._page_size *= 4
-        return self._decode(page.rows, self._execution.params)
+        return (yield from self._execution.decode(self._decode, page.rows))
 
 
 class PointPlan:
@@ -271,7 +271,7 @@ class BatchPointGet:
         keys = self._keys[-LOOKUP_KEYS:][::-1]
         del self._keys[-LOOKUP_KEYS:]
         self.exhausted = not self._keys
-        return self._decode((yield from fetch_pairs(self._execution, keys)), self._execution.params)
+        return (yield from self._execution.decode(self._decode, (yield from fetch_pairs(self._execution, keys))))
 
 
 class MultiSpanScan:
@@ -297,7 +297,7 @@ class MultiSpanScan:
             (page.resume_key, end) for page, (_, end) in zip(pages, spans, strict=True) if page.resume_key is not None
         ]
         self.exhausted = not self._spans
-        return self._decode([row for page in pages for row in page.rows], self._execution.params)
+        return (yield from self._execution.decode(self._decode, [row for page in pages for row in page.rows]))
 
 
 class IndexLookup:
@@ -323,7 +323,7 @@ class IndexLookup:
             self._keys = [self._decoder.row_key(each) for each in primary_keys]
         keys, self._keys = self._keys[:LOOKUP_KEYS], self._keys[LOOKUP_KEYS:]
         self.exhausted = self._entries.exhausted and not self._keys
-        return self._decode((yield from fetch_pairs(self._execution, keys)), self._execution.params)
+        return (yield from self._execution.decode(self._decode, (yield from fetch_pairs(self._execution, keys))))
 
 
 def fetch_pairs(execution: ExecutionContext, keys: Sequence[bytes]) -> Coro[list[tuple[bytes, bytes]]]:

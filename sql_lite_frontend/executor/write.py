@@ -96,6 +96,7 @@ class WriteExecutor:
                 rows = self._write_joined(buffer, rows, seen_keys) if self._joined else self._write_rows(buffer, rows)
             count += len(rows)
             if execution.workspace.clock is not None:
+                buffer.limit_memory(execution.memory_limit)
                 yield from execution.workspace.pace(len(rows))
             if self._returning is not None:
                 output: Rows = self._returning(rows, execution.params)

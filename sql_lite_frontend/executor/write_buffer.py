@@ -4,6 +4,7 @@ Uniqueness is checked against the state after the whole statement, so an UPDATE 
 """
 
 from collections.abc import Sequence
+from itertools import islice
 from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro
@@ -18,7 +19,7 @@ from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
 
 def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[bytes | None]]:
@@ -60,6 +61,7 @@ class WriteBuffer:
         self.known_absent: set[bytes] = set()
         self.conditional_deletes: dict[bytes, set[bytes]] = {}
         self._table = table
+        self._measured_puts = self._put_bytes = 0
 
     def put(self, key: bytes, value: bytes, index: Index, must_be_absent: bool) -> None:
         """Buffer a write. Raises 23505 if the statement already wrote `key`, or 54000 if a limit is exceeded."""
@@ -78,6 +80,14 @@ class WriteBuffer:
         self.deletes[key] = None
         if len(self.deletes) > TRANSACTION_KEYS_MAX:
             raise _too_many_writes_error()
+
+    def limit_memory(self, limit: int) -> None:
+        """Raise 54000 if the values exceed both `limit` and a transaction's, which `flush` would notice only later."""
+        self._put_bytes += sum(map(len, islice(reversed(self.puts.values()), len(self.puts) - self._measured_puts)))
+        self._measured_puts = len(self.puts)
+        if self._put_bytes > (limit := max(limit, TRANSACTION_BYTES_MAX)):
+            message = f"the statement writes more than {limit >> 20} MiB"
+            raise SqlError("54000", message, hint="split the work into smaller transactions")
 
     def flush(self, transaction: KvTransaction) -> Coro[None]:
         """Check uniqueness and pass all changes to the transaction. Raises 23505."""

@@ -11,7 +11,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import pg_type_of, type_modifier
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import Executable
-from argosy.sql.executor.system.origins import compile_with_origins
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
@@ -19,7 +18,7 @@ from argosy.sql.parser.postgres.script import PostgresStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.utility.postgres_ast import DeclareCursor
 from argosy.sql.postgres.errors import result_type_changed
-from argosy.sql.session.planned import PLANNED_STATEMENTS, current_schema, prepare_statement
+from argosy.sql.session.planned import PLANNED_STATEMENTS, build_plan, current_schema
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 
@@ -102,8 +101,8 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     assert parsed.plan_key is not None, "a PostgreSQL statement has a key for its plan"
     compiled: Executable | None = schema.plans.get(parsed.plan_key)
     if compiled is None:
-        plan = yield from prepare_statement(statement, parsed.param_spec, schema, state, prepared.parameter_types)
-        compiled = schema.cache_plan(parsed.plan_key, compile_with_origins(plan))
+        compiled = yield from build_plan(parsed, statement, prepared.parameter_types, schema, state)
+        schema.cache_plan(parsed.plan_key, compiled)
     if any(each == UNKNOWN or is_enum(each.declared) for each in prepared.parameter_types):
         # The statement may outlive the present labels of an enum type.
         inferred = [TypeInfo(each.type, True, without_labels(each.declared)) for each in compiled.prepared.param_types]

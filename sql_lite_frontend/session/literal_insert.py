@@ -53,35 +53,39 @@ def insert_literals(
     if table is None:
         return None
     try:
-        compiled, param_rows = _bind(statement, table, schema, state)
+        compiled, param_rows = yield from _bind(statement, table, schema, state)
         if compiled.bulk_rows is None or compiled.writer is None or compiled.prepared.uses_session:
             return None
-        rows = compiled.bulk_rows(compiled.with_environment(param_rows, state.environment))
+        bulk_rows, param_rows = compiled.bulk_rows, list(compiled.with_environment(param_rows, state.environment))
+        rows = yield from state.workspace.map_rows(lambda part, _: bulk_rows(part), param_rows, ())
     except SqlError:
         return None
     yield from respect_fence(schema, table.name, engine, state)
     if loading := as_loading(state.transaction):
         yield from loading.checkpoint()
     source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
-    written = yield from compiled.writer.execute(source, ExecutionContext(state.transaction, ()), schema, state)
+    execution = ExecutionContext(state.transaction, (), workspace=state.workspace)
+    written = yield from compiled.writer.execute(source, execution, schema, state)
     state.table_sizes.note_write(table, written.count)
     return Result((), written.count, None, None, (), written.last_row_id)
 
 
-def _bind(statement: ast.Insert, table: Table, schema: Schema, state: TransactionState) -> tuple[Executable, Rows]:
+def _bind(
+    statement: ast.Insert, table: Table, schema: Schema, state: TransactionState
+) -> Coro[tuple[Executable, Rows]]:
     """Return the shared plan, and the literals in the types of their columns. Raises SqlError."""
     width = len(statement.rows[0])
     positions = tuple(target_positions(statement, table, width))
     if len(positions) != width:
         raise SqlError("21000", "the number of values does not match the number of target columns")
     columns = [table.columns[each] for each in positions]
-    pairs, is_postgres = (
-        zip(zip(*statement.rows, strict=True), columns, strict=True),
-        statement.dialect is Dialect.POSTGRES,
-    )
-    values = [
-        _convert_postgres(cells, each, state) if is_postgres else _convert(cells, each.type) for cells, each in pairs
-    ]
+    is_postgres, values = statement.dialect is Dialect.POSTGRES, [list[Any]() for _ in columns]
+
+    def convert(rows: list[Any]) -> None:
+        for cells, column, converted in zip(zip(*rows, strict=True), columns, values, strict=True):
+            converted += _convert_postgres(cells, column, state) if is_postgres else _convert(cells, column.type)
+
+    yield from state.workspace.in_slices(convert, list(statement.rows))
     types = tuple(
         TypeInfo(column.type, not column.not_null or None in each, column.declared if is_postgres else "")
         for column, each in zip(columns, values, strict=True)

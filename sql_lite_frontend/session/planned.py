@@ -10,7 +10,15 @@ from argosy.sql.base.enums import UnresolvedTypeError
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.base.values import SQL_TYPES
-from argosy.sql.executor.builder import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
+from argosy.sql.executor.builder import (
+    Executable,
+    compile_bulk_plan,
+    compile_plan,
+    load_named_tables,
+    load_tables,
+    prepare,
+    table_names,
+)
 from argosy.sql.executor.bulk_insert import bulk_insert, is_bulk_insert
 from argosy.sql.executor.generation.calls import SessionCalls
 from argosy.sql.executor.operators import ExecutionContext, MemoryTracker
@@ -38,6 +46,7 @@ from argosy.sql.storage.key_encoding import VERSION_BYTES, VERSION_KEY
 from argosy.sql.storage.unpublished.transaction import as_loading
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
+LONG_PLANNING_CHARS = 8 << 10  # Planning takes a few microseconds for each character.
 Plans = list[tuple[Executable, WriteExecutor]]
 
 
@@ -63,10 +72,8 @@ def execute_planned(
             return Result((), (yield from state.atomically(write)))
         if (result := (yield from insert_literals(parsed.statement, schema, engine, state))) is not None:
             return result
-        prepared = yield from prepare_statement(
-            parsed.statement, parsed.param_spec, schema, state, parsed.param_types or parameter_types(params)
-        )
-        compiled = schema.cache_plan(cache_key, _compile(prepared, parsed.dialect))
+        types = parsed.param_types or parameter_types(params)
+        compiled = schema.cache_plan(cache_key, (yield from build_plan(parsed, parsed.statement, types, schema, state)))
     if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
         value = yield from transaction.get(prefetch_key)
         return Result(
@@ -96,6 +103,15 @@ def current_schema(engine: EngineResources, state: TransactionState, prefetch_ke
     schema: Schema = state.schema or (yield from engine.schemas.current(transaction, prefetch_key))
     state.schema = schema
     return schema
+
+
+def build_plan(
+    parsed: CachedStatement, statement: Any, param_types: Sequence[TypeInfo], schema: Schema, state: TransactionState
+) -> Coro[Executable]:
+    """Plan and compile `statement`, which is or is inside `parsed`. Raises SqlError."""
+    is_long = len(parsed.text) > LONG_PLANNING_CHARS
+    prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types, is_long)
+    return (yield from state.workspace.compute(partial(_compile, prepared, parsed.dialect), is_long))
 
 
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:
@@ -211,7 +227,8 @@ def _insert_all(plans: Plans, batches: Sequence[ParameterBatch], schema: Schema,
         if each.bulk_rows
     )
     writer = max((writer for _, writer in plans), key=lambda each: len(each.generated))
-    return (yield from writer.execute(InMemoryScan(rows), ExecutionContext(state.transaction, ()), schema, state)).count
+    execution = ExecutionContext(state.transaction, (), workspace=state.workspace)
+    return (yield from writer.execute(InMemoryScan(rows), execution, schema, state)).count
 
 
 def _execute_each(
@@ -242,24 +259,31 @@ def prepare_statement(
     schema: Schema,
     state: TransactionState,
     param_types: Sequence[TypeInfo],
+    is_long: bool = False,
 ) -> Coro[PreparedPlan]:
-    """Load the tables of a statement and plan it. Raises SqlError."""
+    """Load the tables of a statement and plan it. `is_long` is as in `Workspace.compute`. Raises SqlError."""
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
-    tables = yield from load_tables(statement, schema, state.transaction)
+    compute = state.workspace.compute
+    names = yield from compute(partial(table_names, statement), is_long)
+    tables = yield from load_named_tables(names, schema, state.transaction)
     if None in tables.values():
         statement = yield from with_stored_names(statement, schema, state.transaction)
         statement = expand_views(statement, (yield from load_views(statement, schema, state.transaction)))
         tables = yield from load_tables(statement, schema, state.transaction)
+
+    def plan() -> PreparedPlan:
+        return prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+
     try:
         try:
-            prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+            prepared = yield from compute(plan, is_long)
         except UnresolvedTypeError:  # Few statements name an enum type, so the others are not searched for one.
             enums = yield from schema.enums(state.transaction)
             statement, param_types = resolve_enums(statement, enums), resolve_parameters(param_types, enums)
-            prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+            prepared = yield from compute(plan, is_long)
         if (yield from _is_outdated(prepared, state)):  # Only planning shows which sizes matter.
-            prepared = prepare(statement, tables, param_types, param_spec.positions, state.table_sizes.rows)
+            prepared = yield from compute(plan, is_long)
     except RecursionError:
         raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
     return prepared

@@ -6,6 +6,7 @@ The drivers, under trio:
 - `connection`: one logged-in client, with its timers and its cancellation.
 - `login`: the startup of a connection, up to the proof of its password.
 - `channel`: a socket with optional TLS.
+- `threads`: the long work that cannot pause, such as parsing and planning a large statement.
 
 The logic, without I/O:
 

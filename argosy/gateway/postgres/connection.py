@@ -19,6 +19,7 @@ from argosy.gateway.base.context import Gateway
 from argosy.gateway.postgres.backend import Backend
 from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.login import Client
+from argosy.gateway.postgres.threads import Threads, set_signal
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession
@@ -38,8 +39,10 @@ class Shared:
     gateway: Gateway
     logins: Logins
     input_bytes: int = 0
-    # The threads share one core, and each takes memory and turns from the event loop.
-    threads: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
+    threads: Threads = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.threads = Threads(self.gateway.runner)
 
     def log_internal_error(self, error: Exception) -> None:
         """Log where an error was raised. Its message is left out, because it may quote a statement or a value."""
@@ -53,7 +56,7 @@ class Connection:
 
     def __init__(self, shared: Shared, channel: Channel, client: Client, session: PostgresSession, key: bytes) -> None:
         self.key = key
-        self.log_internal_error = shared.log_internal_error
+        self.log_internal_error, self.run_in_thread = shared.log_internal_error, shared.threads.run
         self._shared, self._channel, self._client, self._session = shared, channel, client, session
         self._backend = Backend(session, self)
         self._nursery: trio.Nursery | None = None  # It is set while the client is served.
@@ -177,29 +180,6 @@ class Connection:
         if self._progress is not None:
             self._progress.set()
 
-    def run_in_thread(self, function: Callable[[], Any]) -> Coro[Any]:
-        """Return the result of a function that runs in a thread. If this is closed, the thread is abandoned."""
-        scope, finished, outcome = trio.CancelScope(), Signal(), list[Any]()
-
-        async def run() -> None:
-            with scope:
-                try:
-                    threads = self._shared.threads
-                    outcome.append(await trio.to_thread.run_sync(function, limiter=threads, abandon_on_cancel=True))
-                except Exception as error:
-                    outcome.append(error)
-                self._shared.gateway.runner.spawn(_set_signal(finished))
-
-        assert self._nursery is not None, "a closed backend starts no step"
-        self._nursery.start_soon(run)
-        try:
-            yield from Wait(finished)
-        finally:
-            scope.cancel()
-        if isinstance(outcome[0], Exception):
-            raise outcome.pop()
-        return outcome[0]
-
     # -- Output ------------------------------------------------------------------------------------------------------
 
     def send(self, data: bytearray) -> Coro[None]:
@@ -221,7 +201,7 @@ class Connection:
     def _wake_worker(self) -> None:
         drained, self._drained = self._drained, None
         if drained is not None:
-            self._shared.gateway.runner.spawn(_set_signal(drained))
+            self._shared.gateway.runner.spawn(set_signal(drained))
 
     # -- Timeouts ----------------------------------------------------------------------------------------------------
 
@@ -247,9 +227,3 @@ class Connection:
                 on_timeout, self._timer = self._on_timeout, trio.CancelScope()
                 self._set_timer(inf, None)
                 on_timeout()
-
-
-def _set_signal(signal: Signal) -> Coro[None]:
-    """Set a signal from a coroutine, because only then does its waiter wake at once."""
-    signal.set()
-    yield from ()

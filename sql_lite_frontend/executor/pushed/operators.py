@@ -85,7 +85,7 @@ class PushedScan:
         limit_hint: int | None,
     ) -> None:
         self._params, self._slice_rows = execution.params, execution.workspace.slice_rows
-        self._pushed = pushed
+        self._pushed, self._decode = pushed, execution.decode
         self._begin = partial(SpanComputation, transaction, program=pushed.pushdown.program, arguments=arguments)
         self._spans = [(start, end) for start, end in reversed(spans) if start < end]
         self._computation: SpanComputation | None = None
@@ -107,12 +107,12 @@ class PushedScan:
         if self._page_size is not None:
             self._page_size *= 4
         if isinstance(part, list):
-            return self._pushed.decoder()(part, self._params)
+            return (yield from self._decode(self._pushed.decoder(), part))
         rows = decode_rows(self._pushed.pushdown.result_types, part.result or b"")
         if self._pushed.aggregates and len(rows) > max(FEW_GROUPS, part.row_count // ROWS_PER_GROUP_MIN):
             self._is_pushed = False
         for function in self._pushed.finish:
-            rows = function(rows, self._params)
+            rows = yield from self._decode(function, rows)
         return rows
 
 

@@ -2,17 +2,19 @@
 
 from collections.abc import Callable
 from io import BytesIO
-from typing import IO, Any
+from typing import IO, Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.limits import BATCH_WORK, ROW_OVERHEAD_BYTES, SPILL_BYTES_MAX, WORK_PER_STEP
 
+T = TypeVar("T")
 POINTER_BYTES = 8
 
 TURN_SECONDS = 0.004
 FIRST_SLICE_ROWS = 16
 SLICE_GROWTH_MAX = 32
+BATCH_BYTES = 4 << 20  # With a clock, a batch of computed rows ends once it has this size.
 
 
 def estimate_row_bytes(row: tuple[Any, ...]) -> int:
@@ -35,7 +37,8 @@ class Workspace:
     `disk_limit` applies to all open files together, whose size is `disk_used`.
 
     A host whose event loop serves other clients sets `clock`. Statements then pause after a length of time, however
-    expensive their rows are, and otherwise after a number of rows.
+    expensive their rows are, and otherwise after a number of rows. Such a host also sets `run_in_thread`, for long work
+    that cannot pause.
     """
 
     slice_rows: int | None = None  # Tests set it to make the slices of a pushed-down scan smaller.
@@ -51,6 +54,7 @@ class Workspace:
         self.disk_limit = disk_limit
         self.disk_used = 0
         self.clock: Callable[[], float] | None = None
+        self.run_in_thread: Callable[[Callable[[], Any]], Coro[Any]] | None = None
         self._work = 0
         self._pause_at = 0.0
 
@@ -70,6 +74,14 @@ class Workspace:
             yield Sleep(0.0)
             self.start_turn()
 
+    def compute(self, function: Callable[[], T], is_long: bool) -> Coro[T]:
+        """Return the result of a function. If it `is_long`, it may run in a thread, and must change nothing shared."""
+        if not is_long or self.run_in_thread is None:
+            return function()
+        result: T = yield from self.run_in_thread(function)
+        self.start_turn()
+        return result
+
     def in_slices(self, process: Callable[[list[Any]], object], rows: list[Any]) -> Coro[None]:
         """Pass all rows to `process`. With a `clock`, it gets them in slices of about one turn, with pauses between."""
         clock, start, size = self.clock, 0, FIRST_SLICE_ROWS
@@ -79,6 +91,35 @@ class Workspace:
         while start < len(rows):
             began = clock()
             process(rows[start : start + size])
-            start += size
-            size = max(1, int(size * TURN_SECONDS / max(clock() - began, TURN_SECONDS / SLICE_GROWTH_MAX)))
+            start, size = start + size, _next_slice(size, clock() - began)
             yield from self.pace(0)
+
+    def map_rows(self, function: Callable[[Any, Any], Any], rows: list[Any], params: Any) -> Coro[list[Any]]:
+        """Return `function(rows, params)`, which is computed in slices."""
+        output: list[Any] = []
+        yield from self.in_slices(lambda part: output.extend(function(part, params)), rows)
+        return output
+
+    def map_prefix(
+        self, function: Callable[[Any, Any], Any], rows: list[Any], params: Any
+    ) -> Coro[tuple[list[Any], list[Any]]]:
+        """Like `map_rows`, but stop when the output has BATCH_BYTES. Returns it with the remaining input."""
+        clock, start, size, room, output = self.clock, 0, FIRST_SLICE_ROWS, BATCH_BYTES, list[Any]()
+        if clock is None or len(rows) <= size:
+            return function(rows, params), []
+        while start < len(rows) and room > 0:
+            began = clock()
+            part = function(rows[start : start + size], params)
+            start, size = start + size, _next_slice(size, clock() - began)
+            if part:
+                row_bytes = estimate_row_bytes(part[-1])
+                output += part
+                room -= len(part) * row_bytes
+                size = min(size, room // row_bytes + 1)
+            yield from self.pace(0)
+        return output, rows[start:]
+
+
+def _next_slice(size: int, seconds: float) -> int:
+    """Return the number of rows for one turn, given the time that the last `size` rows took."""
+    return max(1, int(size * TURN_SECONDS / max(seconds, TURN_SECONDS / SLICE_GROWTH_MAX)))

@@ -1,11 +1,11 @@
 """Long statements give the event loop a turn, however expensive their rows are."""
 
-from itertools import count
+from itertools import chain, count
 
 import pytest
 
 from argosy.node.base.coroutine import Sleep
-from argosy.sql.executor.spill.workspace import TURN_SECONDS, Workspace
+from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS, TURN_SECONDS, Workspace
 from tests.sql.support.postgres_client import simple_query
 
 
@@ -42,3 +42,60 @@ def test_slices_grow_to_the_length_of_a_turn():
     workspace.clock = lambda: sum(sizes) * TURN_SECONDS / 100
     list(workspace.in_slices(lambda rows: sizes.append(len(rows)), [()] * 1_000))
     assert sum(sizes) == 1_000 and all(99 <= each <= 100 for each in sizes[1:-1])
+
+
+@pytest.fixture
+def threaded(pg, monkeypatch):
+    """Make the workspace that of a gateway, and return the list of the functions that it runs in threads."""
+    functions = []
+
+    def run_in_thread(function):
+        functions.append(function)
+        yield Sleep(0.0)
+        return function()
+
+    monkeypatch.setattr(pg.engine.workspace, "clock", lambda: 0.0)
+    monkeypatch.setattr(pg.engine.workspace, "run_in_thread", run_in_thread)
+    return functions
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "SELECT k FROM t WHERE md5(k::text) = ''",
+        "SELECT k FROM t WHERE md5(k::text) = '' AND k IN " + str(tuple(range(99))),
+        "INSERT INTO t VALUES " + ", ".join(f"(-{each})" for each in range(1, 100)),
+    ],
+    ids=["scan", "keys", "literals"],
+)
+def test_conditions_of_scans_and_literals_of_inserts_pause(pg, monkeypatch, statement):
+    pg("CREATE TABLE t (k integer PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 99)")
+    monkeypatch.setattr(pg.engine.workspace, "clock", count().__next__)
+    assert pg.wait(pauses(simple_query(pg.session, statement)))[1] > 50
+
+
+def test_long_statements_are_planned_and_large_collections_are_sorted_in_threads(pg, threaded):
+    median = "SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY g) FROM generate_series(1, {}) g"
+    assert (pg.value(median.format(99)), threaded) == (50, [])
+    assert (pg.value(median.format(20_001)), len(threaded)) == (10_001, 1)
+    text = f"SELECT {{}} IN {tuple(range(2_000))}"
+    for arguments in ((text.format(7),), (text.format("$1::integer"), 7)):
+        threaded.clear()
+        assert pg.value(*arguments) is True and threaded
+    assert pg.error(text.format("missing")).state == "42703"
+
+
+def test_batches_of_wide_rows_are_short(pg, threaded):
+    (statement,) = pg.session.parse("SELECT g, repeat('x', 500000 + g) FROM generate_series(1, 60) g")
+    portal, batches = pg.session.open(statement), []
+    while not portal.done:
+        batches.append([row[0] for row in pg.wait(pg.session.execute(portal, 0, True))])
+    assert list(chain(*batches)) == list(range(1, 61)) and max(map(len, batches)) == FIRST_SLICE_ROWS
+
+
+def test_memory_of_aggregates_and_writes_is_limited_before_their_input_ends(pg, threaded, monkeypatch):
+    monkeypatch.setattr(pg.engine.workspace, "memory_limit", 1 << 20)
+    rows = "(SELECT g, repeat('x', 900000 + 1 / (200 - g)) AS x FROM generate_series(1, 200) g OFFSET 0) r"
+    pg("CREATE TABLE t (k integer PRIMARY KEY, x text)")
+    assert pg.error(f"SELECT array_agg(x) FROM {rows}").state == "53200"
+    assert pg.error(f"INSERT INTO t SELECT * FROM {rows}").state == "54000"

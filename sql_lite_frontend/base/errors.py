@@ -102,6 +102,7 @@ SQLSTATE_NAMES = {
     "57P01": "server shutting down",
     "57P03": "cannot connect now",
     "57P05": "idle session timeout",
+    "P0001": "raised exception",
     "XX000": "internal error",
 }
 

@@ -8,6 +8,7 @@ inlined.py       statements with inlined literals, which share the plan of their
 portals.py       portals, and the bounded tables of named objects
 cursors.py       a position in a result, FETCH and MOVE
 commands.py      the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
+blocks.py        DO blocks
 databases.py     CREATE DATABASE and DROP DATABASE
 copying.py       COPY FROM STDIN and COPY TO STDOUT
 state.py         settings that roll back with their transaction, and notices

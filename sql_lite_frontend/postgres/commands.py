@@ -14,8 +14,10 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
+from argosy.sql.parser.postgres.blocks import Block
 from argosy.sql.parser.postgres.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
+from argosy.sql.postgres.blocks import BlockRun
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
 from argosy.sql.postgres.databases import change_databases
@@ -363,6 +365,13 @@ class Commands:
         self._objects.forget_mark()
         yield from self._transactions.run_standalone(partial(change_databases, statement, self._engine))
 
+    def _do(self, _: Portal, statement: Block) -> Coro[None]:
+        yield from self._objects.detach_portals(0)
+        locks_version = self._state.locks.version
+        yield from BlockRun(self._transactions, self._state).run(statement)
+        if self._state.locks.version != locks_version:
+            self._objects.forget_mark()
+
     def _refuse(self, _: Portal, statement: pg.Refused) -> Coro[None]:
         yield from ()
         raise statement.error.with_traceback(None)
@@ -395,5 +404,6 @@ _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Any]]] = {
     pg.Copy: Commands._copy,
     **dict.fromkeys((pg.CreateDatabase, pg.DropDatabase), Commands._change_databases),
     pg.NoEffect: Commands._check_tables,
+    Block: Commands._do,
     pg.Refused: Commands._refuse,
 }

@@ -13,5 +13,6 @@ grouping.py      GROUP BY
 output_names.py  the names of result columns
 dml.py           INSERT, UPDATE and DELETE
 schema/          schema changes
+blocks.py        DO blocks
 session.py       transaction control, settings, cursors, PREPARE, EXPLAIN, COPY and maintenance
 """

@@ -7,6 +7,7 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres import dml, session
+from argosy.sql.parser.postgres.blocks import do_statement
 from argosy.sql.parser.postgres.library import parse_tree
 from argosy.sql.parser.postgres.nodes import Node, unsupported, unwrap
 from argosy.sql.parser.postgres.scanner import scan, too_deep
@@ -80,6 +81,8 @@ def _statement(translator: Translator, node: Node) -> tuple[Any, str]:
     if kind in session.RULES:
         translated: tuple[Any, str] = translator.apply(session.RULES, node)
         return translated
+    if kind == "DoStmt":
+        return do_statement(fields)
     if kind == "MergeStmt":
         raise unsupported("MERGE", hint="use INSERT … ON CONFLICT")
     words = [translator.text[each.start : each.end][:40].upper() for each in islice(scan(translator.text), 5)]

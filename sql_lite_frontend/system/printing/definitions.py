@@ -1,5 +1,6 @@
 """The definitions of defaults, constraints, indexes and views, as the pg_get_* functions return them."""
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from decimal import Decimal
@@ -16,6 +17,7 @@ from argosy.sql.parser.stored import postgres_source
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.enums import named_enums
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, ForeignKey, Index
@@ -32,6 +34,7 @@ from argosy.sql.system.printing.expressions import (
 from argosy.sql.system.printing.fragments import ATOM, CALL, PLAIN, Fragment, Style
 from argosy.sql.system.types import type_key
 
+_QUALIFIED = re.compile(r'"?public"?\s*\.', re.IGNORECASE)
 _ENVIRONMENT = Parameter(0, Type.NULL, False)  # Expressions are bound only for their types, and never evaluated.
 
 
@@ -162,8 +165,10 @@ def view_definition(view: Relation, qualified: bool = False) -> str | None:
     if view.source is None:
         return None
     text = postgres_source(view.source.text) or view.source.text
-    names = find_nodes(parse_view_query(view.source.text), ast.TableName) if qualified else ()
-    for location in sorted({each.location for each in names if not each.schema and each.location >= 0}, reverse=True):
+    query = parse_view_query(view.source.text) if qualified else None
+    locations = {each.location for each in find_nodes(query, ast.TableName) if not each.schema}
+    locations |= {each.location for each in named_enums(query) if not _QUALIFIED.match(text, each.location)}
+    for location in sorted(locations - {-1}, reverse=True):
         if not text[:location].rstrip().endswith("."):  # Argosy's dialect accepts a schema, and forgets it.
             text = f"{text[:location]}{PUBLIC}.{text[location:]}"
     # The terminator must not become part of a comment.

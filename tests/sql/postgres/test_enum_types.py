@@ -72,6 +72,28 @@ def test_a_change_that_would_break_a_definition_is_refused(pg, setup, statement,
     assert pg.error(statement).state == state
 
 
+@pytest.mark.parametrize(
+    ("body", "state"),
+    [
+        ("DECLARE n int; BEGIN END", "0A000"),
+        ("BEGIN EXECUTE 'DROP TABLE t'; END", "0A000"),
+        ("BEGIN CREATE DOMAIN d AS int; EXCEPTION WHEN others THEN NULL; END", "0A000"),
+        ("BEGIN START TRANSACTION; END", "0A000"),
+        ("BEGIN IF true THEN NULL; END", "42601"),
+        ("BEGIN DROP TABLE t END", "42601"),
+        ("BEGIN " * 100, "54001"),
+    ],
+    ids=range(7),
+)
+def test_a_block_that_cannot_be_honoured_is_refused(pg, body, state):
+    assert pg.error(f"DO $$ {body} $$").state == state
+
+
+def test_a_view_names_its_types_with_their_schema_for_pg_dump(pg):
+    pg("CREATE VIEW v AS SELECT 'ok'::mood a, 'ok'::public.mood b; SET search_path = ''")
+    assert pg.value("SELECT pg_get_viewdef('public.v')") == " SELECT 'ok'::public.mood a, 'ok'::public.mood b;"
+
+
 def test_the_other_dialect_has_text_with_the_labels_enforced(run):
     run("INSERT INTO t (id, m) VALUES (6, 'happy')")
     assert run("SELECT min(m), upper(max(m)) FROM t") == [("happy", "SAD")]

@@ -1,0 +1,143 @@
+"""The same pgbench commands against one Argosy node and one PostgreSQL server, in alternating runs."""
+
+import re
+import tempfile
+from collections.abc import Generator
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from argosy.bench.harness.postgres import PostgresServer, require_postgres
+from argosy.bench.harness.processes import cpu_seconds
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
+from argosy.bench.scenarios.pgbench.cluster import PostgresCluster
+from argosy.bench.scenarios.pgbench.programs import PROGRAMS, Clients, Report, can_retry, parse_report
+from argosy.gateway.process.protocols import PROTOCOLS
+from argosy.node.base.errors import NodeError
+
+SCRIPTS = ("select-only", "tpcb-like")
+SETTINGS = {"default_transaction_isolation": "serializable", "fsync": "on", "synchronous_commit": "on"}
+# PostgreSQL would otherwise log every conflict with its statement, which Argosy does not.
+QUIET_LOG = {"log_min_messages": "fatal", "log_min_error_statement": "fatal"}
+TRIES_MAX = 100
+WARMUP_SECONDS = 1
+TARGET_RATIO = 0.25
+
+
+@dataclass(frozen=True, slots=True)
+class PgbenchParams:
+    """Parameters of the pgbench benchmark. pgbench takes only whole seconds."""
+
+    scale: int = 10
+    clients: int = 8
+    seconds: int = 5
+    runs: int = 3
+    seed: int = 1
+
+
+@dataclass(slots=True)
+class _Server:
+    """One of the two systems. `commits` counts its acknowledged TPC-B-like transactions."""
+
+    name: str
+    pid: int
+    clients: Clients
+    commits: int = 0
+
+    def cpu_seconds(self) -> float:
+        while True:
+            with suppress(FileNotFoundError, ProcessLookupError):  # A backend of PostgreSQL has just exited.
+                return cpu_seconds(self.pid)
+            if not Path(f"/proc/{self.pid}").exists():
+                raise BenchFailed(f"{self.name} has exited")
+
+    def load(self, scale: int, progress: ProgressFn) -> None:
+        def on_line(line: str) -> None:
+            if match := re.match(r"\d+ of \d+", line):
+                progress(f"pgbench: loading {self.name}, {match[0]} accounts")
+
+        progress(f"pgbench: loading {self.name}")
+        self.clients.load(scale, on_line)
+
+    def measure(self, script: str, clients: int, seconds: int, seed: int) -> tuple[RunResult, Report]:
+        options = [f"--builtin={script}", "--protocol=prepared", f"--client={clients}", f"--time={seconds}"]
+        options += [f"--max-tries={TRIES_MAX}", f"--random-seed={seed}", "--no-vacuum", "--log"]
+        with tempfile.TemporaryDirectory(prefix="argosy-pgbench-") as directory:
+            cpu_before = self.cpu_seconds()
+            report = parse_report(self.clients.run("pgbench", *options, f"--log-prefix={directory}/log"))
+            cpu = self.cpu_seconds() - cpu_before
+            # The third field is a transaction's microseconds, including its retries, or else the word "failed".
+            times = [line.split()[2] for path in Path(directory).iterdir() for line in path.read_text().splitlines()]
+        count = report.transactions
+        if not count:
+            raise BenchFailed(f"{self.name} completed no {script} transaction")
+        self.commits += count if script == "tpcb-like" else 0
+        latencies = sorted(int(each) for each in times if each.isdecimal())
+        return RunResult(count, count / report.per_second, latencies, [1e6 * cpu / count]), report
+
+    def verify(self) -> None:
+        totals = self.clients.totals()
+        if not totals.agree or totals.transactions != self.commits:
+            raise BenchFailed(f"{self.name} has the wrong totals after {self.commits} transactions: {totals}")
+
+
+def _summarize(name: str, script: str, params: PgbenchParams, measured: list[tuple[RunResult, Report]]) -> ResultRow:
+    reports = [report for _, report in measured]
+    transactions = sum(each.transactions + each.failed for each in reports)
+    return summary_row(
+        name,
+        script,
+        {"scale": params.scale, "clients": params.clients},
+        [result for result, _ in measured],
+        retried_share=round(sum(each.retried for each in reports) / transactions, 3),
+        retries_per_transaction=round(sum(each.retries for each in reports) / transactions, 3),
+        failed=sum(each.failed for each in reports),
+    )
+
+
+def _compare(servers: list[_Server], script: str, params: PgbenchParams, progress: ProgressFn) -> list[ResultRow]:
+    measured: dict[str, list[tuple[RunResult, Report]]] = {each.name: [] for each in servers}
+    for server in servers:
+        progress(f"pgbench: {script} on {server.name}, warming up")
+        server.measure(script, params.clients, WARMUP_SECONDS, params.seed)
+    for number in range(1, params.runs + 1):
+        for server in servers:
+            progress(f"pgbench: {script} on {server.name}, run {number} of {params.runs}")
+            measured[server.name].append(server.measure(script, params.clients, params.seconds, params.seed + number))
+    for server in servers:
+        if server.commits:
+            progress(f"pgbench: adding up the balances of {server.name}")
+            server.verify()
+    ours, theirs = (_summarize(name, script, params, runs) for name, runs in measured.items())
+    return [ours, theirs, ratio_row(ours, theirs) | {"target": TARGET_RATIO}]
+
+
+def unmet_requirement() -> str:
+    """Return what must be installed before the benchmark can run, or "" if nothing is missing."""
+    try:
+        require_postgres(*PROGRAMS)
+        PROTOCOLS["pg"].require_installed()
+    except (BenchFailed, NodeError) as error:
+        return str(error)
+    return "" if can_retry() else "this pgbench cannot retry transactions; install that of PostgreSQL 15 or later"
+
+
+def run(params: PgbenchParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+    """Yield the rows of Argosy, of PostgreSQL and of their ratio, for each script."""
+    if reason := unmet_requirement():
+        raise BenchFailed(reason)
+    progress("pgbench: starting both servers")
+    with PostgresServer(SETTINGS | QUIET_LOG) as postgres, PostgresCluster() as cluster:
+        cluster.start(1)
+        servers = [
+            _Server("argosy", cluster.processes[0].pid, cluster.clients(1)),
+            _Server(
+                f"postgresql-{postgres.version()}", postgres.process.pid, Clients(postgres.port, postgres.password)
+            ),
+        ]
+        for server in servers:
+            server.load(params.scale, progress)
+        for script in SCRIPTS:
+            yield _compare(servers, script, params, progress)

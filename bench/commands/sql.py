@@ -1,5 +1,7 @@
 """Commands that measure SQL."""
 
+from collections.abc import Generator, Iterator
+from contextlib import closing
 from itertools import chain
 
 import click
@@ -10,6 +12,7 @@ from argosy.bench.commands.options import (
     seed_option,
 )
 from argosy.bench.commands.output import run_and_print
+from argosy.bench.results.statistics import ResultRow
 from argosy.cli.support.options import StrictFloatRange
 
 
@@ -61,3 +64,27 @@ def sql_size(rows: int, runs: int, nodes: int, as_json: bool) -> None:
     from argosy.bench.scenarios.local.sql_size import run
 
     run_and_print(as_json, lambda progress: run(rows, runs, nodes, progress))
+
+
+@click.command(short_help="Compare a node with PostgreSQL under pgbench.")
+@click.option("--scale", default=10, type=click.IntRange(1, 200), help="Load this many branches of 100,000 accounts.")
+@click.option("--clients", default=8, type=click.IntRange(1, 90), help="Run this many clients.")
+@click.option("--seconds", default=5, type=click.IntRange(1, 3600), help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each system this many times.")
+@click.option("--seed", default=1, type=click.IntRange(0, 1 << 32), help="Seed the random choices of the clients.")
+@json_option
+def pgbench(as_json: bool, **shape: int) -> None:
+    """Run pgbench's select-only and TPC-B-like scripts against one node and one PostgreSQL server, alternately.
+
+    Both are started for the benchmark, are serializable, and sync every commit. pgbench uses prepared statements and
+    retries conflicts. The balances are verified. This needs the programs of PostgreSQL 15 or later.
+    """
+    from argosy.bench.scenarios.pgbench.run import PgbenchParams, run
+
+    run_and_print(as_json, lambda progress: _rows_of(run(PgbenchParams(**shape), progress)))
+
+
+def _rows_of(batches: Generator[list[ResultRow], None, None]) -> Iterator[ResultRow]:
+    with closing(batches):
+        for rows in batches:
+            yield from rows

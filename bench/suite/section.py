@@ -31,7 +31,7 @@ class Section:
 
     `columns` maps row fields to table headings. `plot` is a key of `PLOTS` in `bench/suite/plots/__init__.py`. A
     section with `full_only` runs only with `--full`, or if `--only` names it. With `--full`, `full_run` replaces
-    `run` if it is set.
+    `run` if it is set. `unmet_requirement` returns the reason why the section cannot run on this machine, or "".
     """
 
     name: str
@@ -44,6 +44,7 @@ class Section:
     baselines: tuple[str, ...] = ()
     full_only: bool = False
     full_run: Callable[[int, ProgressFn], RowBatches] | None = None
+    unmet_requirement: Callable[[], str] = lambda: ""
 
     def missing_baselines(self) -> str:
         """Return the comma-separated names of the section's baselines that are not installed."""

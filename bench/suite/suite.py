@@ -42,6 +42,8 @@ class Suite:
                 self._add_note(section, f"Not compared with {section.missing_baselines()}, which is not installed.")
             if self.interrupted:
                 self._add_note(section, "Not measured: the run was interrupted.")
+            elif reason := section.unmet_requirement():
+                self._add_note(section, f"Not measured: {reason}.")
             elif self._deadline - time.monotonic() < section.estimated_seconds:
                 self._add_note(section, f"Not measured: it did not fit in the time limit of {self._minutes:g} minutes.")
             else:

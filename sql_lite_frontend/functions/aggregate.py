@@ -245,7 +245,7 @@ def accumulator_factory(
     A string aggregate without a constant `separator` takes pairs of a value and its separator. With `order`, the input
     also has sort keys, as `ordered` describes. `accumulator` replaces the one that `name` stands for.
     """
-    plain = accumulator or ARRAY_AGGREGATES.get(name) or AGGREGATES[name]
+    plain: Callable[..., Any] = accumulator or ARRAY_AGGREGATES.get(name) or AGGREGATES[name]
     if name in STRING_AGGREGATES and accumulator is None:
         plain = partial(Collector, _join_with_separators) if separator is None else partial(plain, separator)
     make: Callable[[], Any] = (lambda: DistinctAggregate(plain())) if distinct else plain

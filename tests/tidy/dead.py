@@ -20,6 +20,7 @@ OUTSIDE = {
     "pytest_*": "pytest calls its hooks by their names",
     "list_commands": "click calls it",
     "format_commands": "click calls it",
+    "serializable": "etcd's clients may send this field, and it changes nothing",
     "Clusters": "an alias of a released name",
     "carry_out": "an alias of a released name",
     "start_clock": "trio calls it",

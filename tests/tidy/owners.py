@@ -137,6 +137,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/planner/binding/site.py",
         "sql_lite_frontend/planner/postgres/*",
         "sql_lite_frontend/executor/spill/codec.py",
+        "sql_lite_frontend/executor/transaction_state.py",
         "sql_lite_frontend/postgres/*",
         "sql_lite_frontend/storage/key_encoding.py",
         "sql_lite_frontend/system/*",

@@ -17,6 +17,7 @@ from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
+DrawnValues = tuple[Mapping[int, int], int | None, int]
 
 
 class ConnectionCalls(Protocol):
@@ -40,17 +41,26 @@ class SessionState:
     """The state that a connection keeps between transactions. A rollback does not restore it.
 
     `settings` holds the settings and pragmas that were set. `counters` is shared with the engine's other sessions.
-    `current_values` holds the result of `currval` by counter id, and `last_value` that of `lastval`.
+    `current_values` holds the result of `currval` by counter id, and `last_value` that of `lastval`. The mapping is
+    replaced, never changed.
     """
 
     counters: Counters
     settings: dict[str, str] = field(default_factory=dict)
     progress: Callable[[int, int | None], None] = field(default_factory=lambda: lambda done, total: None)
-    current_values: dict[int, int] = field(default_factory=dict)
+    current_values: Mapping[int, int] = field(default_factory=dict)
     last_value: int | None = None
     last_row_id: int = 0
     calls: ConnectionCalls | None = None
     backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
+
+    def drawn_values(self) -> DrawnValues:
+        """Return what `currval`, `lastval` and `last_insert_rowid` now report."""
+        return self.current_values, self.last_value, self.last_row_id
+
+    def restore_drawn(self, drawn: DrawnValues) -> None:
+        """Forget the values of an attempt that is retried without the client's knowledge."""
+        self.current_values, self.last_value, self.last_row_id = drawn
 
     def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
         """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""

@@ -6,7 +6,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.utility.postgres_ast import CreateDatabase, DropDatabase
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
-from argosy.sql.session.utility import require_postgres_version
+from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.databases import (
     RESERVED_NAMES,
     create_database,

@@ -67,6 +67,7 @@ class PostgresSession:
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices = state.notices
         self._start: Start | None = None
+        self._drawn = state.drawn_values()
         self._reported: dict[str, str] = {}
         self._reported_from: object = None
         self._style, self._style_from = state.text_style(None), self._settings_in_effect()
@@ -232,7 +233,7 @@ class PostgresSession:
         transactions = self._transactions
         if not transactions.is_fresh or transactions.in_error or transactions.savepoint_count > MARKED_SAVEPOINTS_MAX:
             return False
-        self._start = transactions.start()
+        self._start, self._drawn = transactions.start(), self._state.drawn_values()
         self._objects.mark()
         return True
 
@@ -245,6 +246,7 @@ class PostgresSession:
         if not self._objects.has_mark or not (yield from self._transactions.retry(self._start)):
             return False
         self._objects.rewind()
+        self._state.restore_drawn(self._drawn)
         self.notices.clear()
         return True
 

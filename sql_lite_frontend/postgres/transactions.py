@@ -14,8 +14,10 @@ from argosy.sql.postgres.state import PostgresState
 from argosy.sql.session.loading import reclaim
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.session import Session, SqlEngine
+from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.sql.storage.versions import POSTGRES_VERSION
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, LockLost, Unavailable
@@ -102,7 +104,7 @@ class Transactions(Session):
     def _run_first(self, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[Result]:
         """Execute the first statement of a transaction, and retry it after an abort."""
         signature, self._first_statement = self._first_statement, (parsed.text, params)
-        start, locks_version = self.start(), self._locks.version
+        start, locks_version, drawn = self.start(), self._locks.version, self._settings.drawn_values()
         if self._reported is not None:
             self._conflict, self._reported = self._reported, None
             if signature == self._first_statement:  # The client retries the transaction.
@@ -117,6 +119,7 @@ class Transactions(Session):
                 if not (yield from self.retry(start)):
                     self.is_fresh = False
                     raise
+                self._settings.restore_drawn(drawn)
         self.is_fresh = False
         if self._locks.version != locks_version and result.count < 0 and self._has_read_nothing():
             self._restart(self.start())  # What follows must see the writes of the lock's previous holder.
@@ -141,6 +144,8 @@ class Transactions(Session):
         return state
 
     def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
+        if writes and self.engine.cluster_version < POSTGRES_VERSION:  # Any REAL column could get NaN.
+            yield from require_postgres_version(self.engine)
         try:
             return (yield from super()._run_in_transaction(body, writes))
         except Aborted as error:

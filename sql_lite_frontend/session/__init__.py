@@ -8,6 +8,7 @@ literal_insert.py  INSERTs of plain literals, which share one plan
 with_writes.py   statements that write inside WITH
 utility.py       dispatch of the statements without a cached plan
 schema_changes.py  dispatch of schema changes, and CREATE TABLE ... AS
+versions.py      the statements that need a later cluster version
 loading.py       running the statements that write unpublished storage
 result.py        streaming results, and translation of key-value errors to SQL errors
 executemany.py   validation and batching of parameter rows

@@ -38,6 +38,7 @@ from argosy.sql.session.literal_insert import insert_literals
 from argosy.sql.session.loading import respect_fence
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
+from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.session.with_writes import WithWritesRun
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.statements.schema.spelling import with_stored_names
@@ -72,6 +73,8 @@ def execute_planned(
             return Result((), (yield from state.atomically(write)))
         if (result := (yield from insert_literals(parsed.statement, schema, engine, state))) is not None:
             return result
+        if creates_non_finite(parsed):
+            yield from require_postgres_version(engine)
         types = parsed.param_types or parameter_types(params)
         compiled = schema.cache_plan(cache_key, (yield from build_plan(parsed, parsed.statement, types, schema, state)))
     if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
@@ -181,6 +184,8 @@ def execute_batches(
         cache_key = (parsed.text, batch.param_types)
         compiled = schema.plans.get(cache_key)
         if compiled is None or (yield from _is_outdated(compiled.prepared, state)):
+            if creates_non_finite(parsed):
+                yield from require_postgres_version(engine)
             prepared = yield from prepare_statement(
                 parsed.statement, parsed.param_spec, schema, state, batch.param_types
             )

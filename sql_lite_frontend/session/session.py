@@ -207,7 +207,10 @@ class Session:
         if not writes:
             return (yield from body(self._new_state(self._engine.database.begin())))
 
+        drawn = self.session_state.drawn_values()
+
         def attempt(transaction: KvTransaction) -> Coro[tuple[T, PendingWork]]:
+            self.session_state.restore_drawn(drawn)
             state = self._new_state(transaction)
             state.require_writable()
             result = yield from body(state)

@@ -5,7 +5,6 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.calls import SessionCalls
@@ -19,13 +18,13 @@ from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.schema_changes import change_schema
+from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
 from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.versions import POSTGRES_VERSION, needs_postgres_version
-from argosy.txn.client.cluster_version import fetch_cluster_version
+from argosy.sql.storage.versions import needs_postgres_version
 
 TEXT = TypeInfo(Type.TEXT)
 
@@ -38,6 +37,8 @@ def execute_utility(
     schema = yield from engine.schemas.current(transaction)
     match parsed.statement:
         case ast.Explain(statement, analyze):
+            if creates_non_finite(parsed):
+                yield from require_postgres_version(engine)
             param_types = parsed.param_types or parameter_types(params or (None,) * parsed.param_spec.count)
             prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types)
             if analyze:
@@ -57,21 +58,13 @@ def execute_utility(
             yield from set_constraints(statement, schema, state)
             return Result(())
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
-    if context.is_postgres or isinstance(parsed.statement, TypeChange) or needs_postgres_version(parsed.statement):
+    is_new = context.is_postgres or isinstance(parsed.statement, TypeChange) or creates_non_finite(parsed)
+    if is_new or needs_postgres_version(parsed.statement):
         yield from require_postgres_version(engine)
     text = parsed.text if context.is_postgres else (yield from respelled_text(context, parsed.statement, parsed.text))
     if text != parsed.text:
         parsed = engine.parse(text)
     return Result((), (yield from change_schema(parsed, params, context)))
-
-
-def require_postgres_version(engine: EngineResources) -> Coro[None]:
-    """Raise 0A000 while the cluster could still be rolled back to a release that cannot read the new descriptors."""
-    if engine.cluster_version < POSTGRES_VERSION:
-        engine.cluster_version = yield from fetch_cluster_version(engine.database)
-    if engine.cluster_version < POSTGRES_VERSION:
-        message = f"this schema change needs cluster version {POSTGRES_VERSION}, and it is {engine.cluster_version}"
-        raise SqlError("0A000", message, hint="finish the upgrade of all nodes; see `argosy upgrade status`")
 
 
 def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources) -> Coro[list[str]]:

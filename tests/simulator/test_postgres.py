@@ -5,10 +5,13 @@ The workload is not in `WORKLOADS`, where a new name would change the seeds that
 
 from collections import Counter
 
+import pytest
+
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
+from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.sources import simulated_sources
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
@@ -107,3 +110,32 @@ def test_reported_outcomes_are_true_under_faults():
     for seed in SEEDS:
         totals.update(Simulation(seed, PostgresWorkload, 15.0).run().totals())
     assert totals["committed"] > 100 and totals["aborted"] and totals["faults"]
+
+
+def keep_settings_of_a_failed_commit(monkeypatch):
+    commit = Transactions._commit_writes
+
+    def commit_settings_first(transactions, state):
+        transactions.session_state.commit_settings(state)
+        return commit(transactions, state)
+
+    monkeypatch.setattr(Transactions, "_commit_writes", commit_settings_first)
+
+
+def retry_without_the_earlier_statements(monkeypatch):
+    def restart_and_commit(transactions, state):
+        try:
+            yield from commit(transactions, state)
+        except Aborted:
+            yield from transactions.retry(None)
+
+    commit = Transactions._commit_writes
+    monkeypatch.setattr(Transactions, "_commit_writes", restart_and_commit)
+
+
+@pytest.mark.parametrize("plant", [keep_settings_of_a_failed_commit, retry_without_the_earlier_statements])
+def test_planted_bug_is_detected(monkeypatch, plant):
+    plant(monkeypatch)
+    with pytest.raises(Violation):
+        for seed in SEEDS:
+            Simulation(seed, PostgresWorkload, 5.0).run()

@@ -16,7 +16,7 @@ from argosy.gateway.postgres.formats import CopyOutput, Formats, RowFormat, expa
 from argosy.gateway.postgres.framing import Message, MessageQueue
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.encodings import decode_text, find_encoding
+from argosy.sql.base.postgres.encodings import UTF8, decode_text, find_encoding
 from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession
@@ -33,6 +33,7 @@ _READY: Final = -3  # It cleans up after an error that has nothing left to skip.
 _ENDINGS: Final = (framing.SYNC, _END_OF_QUERY)
 _COPY_MESSAGES: Final = (framing.COPY_DATA, framing.COPY_DONE, framing.COPY_FAIL)
 _WORKING: Final = (framing.EXECUTE, _STATEMENT, framing.PARSE)  # Only these begin transactions or can take long.
+_DATA_COMMANDS: Final = ("SELECT", "INSERT", "UPDATE", "DELETE")
 
 
 class Link(Protocol):
@@ -350,7 +351,9 @@ class Backend:
             self._output += out.EMPTY_QUERY
             return
         session, count, copy_output = self._session, 0, None
-        rows = yield from session.execute(portal, limit, is_last)
+        # A write must not commit by itself if its result may turn out to have no form in the client's encoding.
+        may_fail_later = self._formats.encoding.codec != UTF8.codec and portal.command in _DATA_COMMANDS
+        rows = yield from session.execute(portal, limit, is_last and not may_fail_later)
         if (copy := portal.copy) is None:
             row_format = self._row_format(portal)
             encode = row_format.encode if row_format else bytes

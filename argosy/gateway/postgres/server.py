@@ -23,6 +23,7 @@ from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.runtime.sql_workspace import system_workspace
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import Backend, Role
+from argosy.sql.planner.binding.site import postgres_rules
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
@@ -39,6 +40,7 @@ _PID_BYTES: Final = 4
 
 async def serve(gateway: Gateway, listener: socket.socket) -> None:
     """Serve until cancelled."""
+    postgres_rules()  # Otherwise the first statement would import them, while all others wait.
     server = _Server(gateway, is_public=not is_loopback(listener.getsockname()[0]))
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:
@@ -68,7 +70,7 @@ class _Server:
         self._shared, self._is_public = Shared(gateway, Logins(gateway)), is_public
         self._certificate = None if tls_dir is None else ServerCertificate(tls_dir, [ALPN_PROTOCOL])
         self._workspace = system_workspace()
-        self._workspace.clock = Clock().now
+        self._workspace.clock, self._workspace.run_in_thread = Clock().now, self._shared.threads.run
         self._started_at = wall_time()
         # By user number and database id, the most recently used last.
         self._engines: dict[tuple[int | None, int], PostgresEngine] = {}

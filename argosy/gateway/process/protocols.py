@@ -39,6 +39,6 @@ PROTOCOLS = {
     "http": GatewayProtocol("--http", "argosy.gateway.http.server", "http", ("hypercorn", "prometheus_client")),
     "etcd": GatewayProtocol("--etcd-listen", "argosy.gateway.etcd.server", "etcd", ("google.protobuf", "h11", "hpack")),
     "pg": GatewayProtocol(
-        "--pg-listen", "argosy.gateway.postgres.server", "postgres", ("pgparse", "sqlglot"), requires_tls=True
+        "--pg-listen", "argosy.gateway.postgres.server", "postgres", ("pgparse", "regex", "sqlglot"), requires_tls=True
     ),
 }

@@ -91,7 +91,8 @@ class SessionCalls:
             if session.calls is not None:
                 yield from session.calls.finish()
             yield from self._apply_moves()
-            session.current_values.update(self._current_values)
+            if self._current_values:
+                session.current_values = {**session.current_values, **self._current_values}
             session.last_value = session.last_value if self._last_value is None else self._last_value
             return result
         raise SqlError("54000", "the statement uses too many sequences", hint="split it into several statements")

@@ -8,7 +8,7 @@ import pytest
 from argosy.node.base.codec import decode_plain
 from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.stored.expressions import parse_stored_expression
-from argosy.sql.session import utility
+from argosy.sql.session import versions
 from argosy.sql.storage.key_encoding import table_key
 
 SECTIONS = Path(__file__).with_name("schema_changes.txt").read_text().split("\n== ")[1:]
@@ -101,7 +101,7 @@ def test_new_descriptors_have_a_new_format_and_wait_for_the_cluster_version(run,
     if version == 5:
         with monkeypatch.context() as old:
             old.setattr(engine, "cluster_version", 0)
-            old.setattr(utility, "fetch_cluster_version", first_version)
+            old.setattr(versions, "fetch_cluster_version", first_version)
             with pytest.raises(SqlError, match="needs cluster version 2"):
                 run(statement)
     run(statement)
@@ -114,3 +114,24 @@ def test_an_index_of_another_method_is_only_recorded(pg, run):
     pg("INSERT INTO t VALUES (1, 5)")
     assert pg("SELECT id FROM t WHERE n = 5") == [(1,)]
     assert "ranged" not in str(pg("EXPLAIN SELECT id FROM t WHERE n = 5") + run("SHOW CREATE TABLE t"))
+
+
+def test_nan_cannot_be_stored_before_the_cluster_version(pg, run, monkeypatch):
+    def first_version(_):
+        yield from ()
+        return 1
+
+    run("CREATE TABLE t (r REAL, non_finite TEXT)")
+    monkeypatch.setattr(versions, "fetch_cluster_version", first_version)
+    for engine in (pg.engine, run.session.engine):
+        monkeypatch.setattr(engine, "cluster_version", 0)
+    for text in ("INSERT INTO t VALUES ('NaN')", "BEGIN; COPY t FROM STDIN"):
+        assert "needs cluster version 2" in pg.error(text).message
+    insert = "INSERT INTO t (r) VALUES (NON_FINITE('nan'))"
+    for text in (insert, f"EXPLAIN ANALYZE {insert}", "ALTER TABLE t ADD s REAL DEFAULT (non_finite('inf'))"):
+        with pytest.raises(SqlError, match="needs cluster version 2"):
+            run(text)
+    with pytest.raises(SqlError, match="needs cluster version 2"):
+        run.wait(run.session.execute_many(insert, [()]))
+    run("UPDATE t SET non_finite = 'non_finite()'")
+    assert pg("ROLLBACK; TABLE t") == []

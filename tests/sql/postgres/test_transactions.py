@@ -2,9 +2,11 @@
 
 import pytest
 
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
+from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
 from argosy.txn.client.commit.committer import TxnCommitter
-from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from tests.sql.support.postgres_client import exchange, run_portal, simple_query
 
 CANCELLED = SqlError("57014", "canceling statement due to user request")
@@ -147,3 +149,27 @@ def test_cancelled_statement_fails_its_block_but_not_its_savepoints(pg):
     assert pg.session.status == "E"
     pg("ROLLBACK TO a; COMMIT")
     assert pg("TABLE t") == [(1, 1)]
+
+
+@pytest.mark.parametrize(
+    ("dialect", "text"),
+    [
+        ("pg", "INSERT INTO child (parent) VALUES (lastval())"),
+        ("pg", "INSERT INTO child (parent) VALUES (currval('ids')); SELECT 1"),
+        ("run", "INSERT INTO child (parent) VALUES (last_insert_rowid())"),
+    ],
+)
+def test_retry_does_not_see_the_ids_of_the_aborted_attempt(pg, request, monkeypatch, dialect, text):
+    pg("CREATE SEQUENCE ids; CREATE TABLE child (parent integer, k integer PRIMARY KEY DEFAULT nextval('ids'))")
+    query, commit = request.getfixturevalue(dialect), TxnCommitter.commit
+    query("INSERT INTO child (parent) VALUES (NULL)")
+
+    def abort_once(committer, commit_set, *arguments):
+        if any(key.startswith(SQL_SPACE + table_prefix(CATALOG_TABLE_ID)) for key, _ in commit_set.writes):
+            return (yield from commit(committer, commit_set, *arguments))  # This reserves an id.
+        monkeypatch.undo()
+        raise Aborted("conflict")
+
+    monkeypatch.setattr(TxnCommitter, "commit", abort_once)
+    query(text)
+    assert pg("SELECT k, parent FROM child") == [(1, None), (3, 1)]

@@ -187,3 +187,11 @@ def test_internal_error_ends_only_the_statement(peer, monkeypatch, method):
         patch.setattr(PostgresSession, method, lambda *_: 1 / 0)
         assert peer(run("SELECT 1") if method == "execute" else b"", SYNC).endswith("E(XX000)Z")
     assert peer.internal_errors and peer.values("SELECT count(*) FROM t") == ["2"]
+
+
+@pytest.mark.parametrize("send", [query, lambda text: run(text) + SYNC])
+def test_write_whose_result_cannot_be_encoded_is_not_committed(peer, send):
+    peer(query("SET client_encoding = 'LATIN1'"))
+    assert peer(send("UPDATE t SET n = 1 RETURNING chr(8364)")).endswith("E(22P05)Z")
+    assert peer(send("UPDATE t SET n = n + 2")).endswith("CZ")
+    assert peer.values("SELECT sum(n) FROM t") == ["4"]

@@ -1,0 +1,31 @@
+"""The wait for cluster version 2, before which the cluster could return to a release that misreads newer bytes.
+
+Those are the descriptors of sql_lite_frontend/storage/versions.py, and NaN and infinity in any REAL column.
+"""
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.planner.stored.views import find_nodes
+from argosy.sql.session.resources import EngineResources
+from argosy.sql.storage.versions import POSTGRES_VERSION
+from argosy.txn.client.cluster_version import fetch_cluster_version
+
+_NON_FINITE = "non_finite"
+
+
+def creates_non_finite(parsed: CachedStatement) -> bool:
+    """Return whether a statement calls the only function of Argosy's dialect that creates NaN or an infinity."""
+    if _NON_FINITE not in parsed.text.lower():
+        return False
+    return any(each.name == _NON_FINITE for each in find_nodes(parsed.statement, ast.Call))
+
+
+def require_postgres_version(engine: EngineResources) -> Coro[None]:
+    """Raise 0A000 unless the cluster has reached the version."""
+    if engine.cluster_version < POSTGRES_VERSION:
+        engine.cluster_version = yield from fetch_cluster_version(engine.database)
+    if engine.cluster_version < POSTGRES_VERSION:
+        message = f"this statement needs cluster version {POSTGRES_VERSION}, and it is {engine.cluster_version}"
+        raise SqlError("0A000", message, hint="finish the upgrade of all nodes; see `argosy upgrade status`")

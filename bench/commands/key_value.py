@@ -127,6 +127,29 @@ def coordination(as_json: bool, peer: str | None, **options: Any) -> None:
     run_and_print(as_json, lambda progress: chain.from_iterable(run(CoordinationParams(**options), peer, progress)))
 
 
+@click.command(short_help="Measure puts and gets through the etcd gateway.")
+@click.option("--connections", default=64, type=click.IntRange(1, 512), help="Open this many TCP connections.")
+@click.option(
+    "--inflight", default=1, type=click.IntRange(1, 64), help="Keep this many requests in flight per connection."
+)
+@click.option("--ranges", default=1, type=click.IntRange(1, 100), help="Spread Argosy's keys over this many ranges.")
+@click.option("--keys", default=10_000, type=click.IntRange(100, 1_000_000), help="Load this many keys first.")
+@click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
+@seed_option
+@json_option
+def etcd(as_json: bool, peer: str | None, **options: Any) -> None:
+    """Measure puts of 100 bytes and linearizable gets through etcd's API, on three nodes with gateways.
+
+    One minimal gRPC client spreads its connections over all nodes, picks keys uniformly, and checks the value of every
+    get. With --peer etcd, it sends the same requests to three etcd members.
+    """
+    from argosy.bench.scenarios.coordination.etcd_api import EtcdApiParams, run
+
+    run_and_print(as_json, lambda progress: chain.from_iterable(run(EtcdApiParams(**options), peer, progress)))
+
+
 @click.command(short_help="Measure the CPU and memory cost of idle ranges.")
 @click.option("--ranges", default=10_000, type=click.IntRange(10, 100_000), help="Create this many ranges.")
 @click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Observe the idle cluster for this long.")

@@ -7,6 +7,8 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Sequence
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from types import TracebackType
 from typing import Self, TypeVar
@@ -48,6 +50,16 @@ def wait_for(description: str, probe: Callable[[], T | None], timeout: float = S
             last = error
         time.sleep(POLL_SECONDS)
     raise BenchFailed(f"timed out after {timeout:.0f} s waiting for {description} (last result: {last})")
+
+
+def is_healthy(address: str) -> bool:
+    """Return whether a server of etcd's API at host:port passes its health check."""
+    with closing(HTTPConnection(address, timeout=START_SECONDS_MAX)) as connection:
+        try:
+            connection.request("GET", "/health")
+            return connection.getresponse().status == 200
+        except (OSError, HTTPException):
+            return False
 
 
 class ProcessCluster(ClusterAdmin):
@@ -174,3 +186,25 @@ class ProcessCluster(ClusterAdmin):
             tail = path.read_text(errors="replace").splitlines()[-LOG_TAIL_LINES:]
             if tail:
                 print(f"--- {path.name}", *tail, sep="\n", file=sys.stderr)
+
+
+class GatewayCluster(ProcessCluster):
+    """A cluster whose node in slot k serves etcd's API on `ports[k]`, also after a restart."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.ports: dict[int, int] = {}
+
+    @property
+    def endpoints(self) -> list[str]:
+        """The host:port of each gateway."""
+        return [f"127.0.0.1:{port}" for port in self.ports.values()]
+
+    def start(self, count: int, settings: ClusterSettings | None = None) -> None:
+        """Start the nodes, and also wait until their gateways serve."""
+        super().start(count, settings)
+        wait_for("the gateways to serve", lambda: all(map(is_healthy, self.endpoints)))
+
+    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
+        port = self.ports.setdefault(slot, free_ports(1)[0])
+        return super()._spawn(slot, [*extra_args, f"--etcd-listen=127.0.0.1:{port}"])

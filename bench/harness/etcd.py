@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 
+from argosy.bench.harness.cluster import is_healthy, wait_for
 from argosy.bench.harness.processes import cpu_seconds, free_ports, kill_and_clean_up
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
@@ -45,15 +46,16 @@ def missing_tools() -> list[str]:
     return [tool for tool in ("etcd", "h2load") if shutil.which(tool) is None]
 
 
-def require_etcd() -> None:
-    """Raise BenchFailed unless etcd and h2load are installed."""
-    if missing := missing_tools():
+def require_etcd(with_h2load: bool = True) -> None:
+    """Raise BenchFailed unless the programs are installed."""
+    if missing := [tool for tool in missing_tools() if with_h2load or tool == "etcd"]:
         raise BenchFailed(f"not installed: {', '.join(missing)}; on Debian, install etcd-server and nghttp2-client")
 
 
 class EtcdCluster:
     """A running etcd cluster. `leader` is the index of the member with the lowest write latency.
 
+    With `probes` 0, the leader is not looked for, and starting needs no h2load.
     `_rates` maps (operation, connections, inflight) to the requests per second of the latest such run.
     """
 
@@ -99,6 +101,9 @@ class EtcdCluster:
         """Start the members, wait until they serve, and find the leader."""
         for index in range(self._members):
             self.processes.append(self._start_member(index))
+        if not self._probes:
+            wait_for("etcd to serve", lambda: all(map(is_healthy, self.addresses)))
+            return
         deadline = time.monotonic() + START_SECONDS_MAX
         while True:
             trials = [self._run_h2load(index, "put", self._probes, 1, 1) for index in range(self._members)]

@@ -3,7 +3,7 @@
 - `kv`: single puts and gets, optionally compared with etcd.
 - `ycsb`: the YCSB workloads A to F.
 - `bank`: transactions over two ranges, optionally compared with etcd.
-- `coordination`: watches, compare-and-set, locks and leases, optionally compared with etcd.
+- `coordination`: watches, compare-and-set, locks, leases and the etcd gateway, optionally compared with etcd.
 - `contention`: many clients that increment one counter.
 - `bulk`: bulk loading, scans and repair, optionally compared with another release.
 - `metrics`: the cost of scraping every node's metrics.

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import sys
 from argosy.bench.harness.processes import child_pids
 from argosy.bench.results import console
 from argosy.bench.scenarios import ycsb
+from argosy.bench.scenarios.coordination import etcd_api
 
 
 def test_ycsb_mixes_are_measured_and_verified():
@@ -20,6 +22,15 @@ def test_ycsb_mixes_are_measured_and_verified():
         assert row["cpu_us_per_request_all"] >= 0
         assert sum(each["count"] for each in row["by_operation"].values()) >= 1
         assert "per_second" in console.flatten_row(row)
+
+
+def test_etcd_api_is_measured_on_each_installed_system():
+    params = etcd_api.EtcdApiParams(connections=3, inflight=2, keys=100, seconds=0.1, runs=1)
+    peer = "etcd" if shutil.which("etcd") else None
+    for operation, rows in zip(("etcd-put", "etcd-get"), etcd_api.run(params, peer, lambda text: None), strict=True):
+        names = [row.get("peer") or row["ratio"] for row in rows]
+        assert names == (["argosy", "etcd", "argosy/etcd"] if peer else ["argosy"])
+        assert all(row["operation"] == operation and row["per_second"] > 0 for row in rows)
 
 
 def test_ctrl_c_writes_partial_report_and_stops_nodes(tmp_path):

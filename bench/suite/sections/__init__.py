@@ -16,6 +16,7 @@ SECTION_MODULES = {
     "kv": "key_value",
     "bank": "key_value",
     "coordination": "key_value",
+    "etcd": "key_value",
     "ycsb": "key_value",
     "events": "resilience",
     "embedded": "embedded",

@@ -4,6 +4,7 @@ from functools import partial
 
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.scenarios import bank, idle, kv, ycsb
+from argosy.bench.scenarios.coordination import etcd_api
 from argosy.bench.scenarios.coordination import run as coordination
 from argosy.bench.suite.section import (
     CLIENT_COLUMNS,
@@ -43,6 +44,11 @@ def _run_bank(seed: int, progress: ProgressFn) -> RowBatches:
 
 def _run_coordination(seed: int, progress: ProgressFn) -> RowBatches:
     yield from coordination.run(coordination.CoordinationParams(seconds=1.0), available_baseline(), progress)
+
+
+def _run_etcd_api(seed: int, progress: ProgressFn) -> RowBatches:
+    params = etcd_api.EtcdApiParams(seconds=RUN_SECONDS, runs=RUNS, seed=seed)
+    yield from etcd_api.run(params, available_baseline(), progress)
 
 
 def _run_ycsb(seed: int, progress: ProgressFn) -> RowBatches:
@@ -118,6 +124,21 @@ SECTIONS = (
         ID_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | {"cpu_share_per_node": "cores used, by node"},
         80.0,
         _run_coordination,
+        baselines=("etcd",),
+    ),
+    Section(
+        "etcd",
+        "The etcd gateway, compared with etcd",
+        (
+            "One minimal gRPC client sends the same requests to three nodes of each system, in alternating runs. Its "
+            "64 connections are spread over all nodes, and each has one request in flight. Each put writes 100 bytes "
+            "to one of 10,000 keys. Each get is linearizable, and its value is verified.",
+            "Argosy's keys are in one range. Its CPU time includes that of the three gateway processes.",
+        ),
+        ID_COLUMNS | LOAD_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
+        45.0,
+        _run_etcd_api,
+        "beside",
         baselines=("etcd",),
     ),
     Section(

@@ -10,8 +10,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from argosy.bench.harness.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
-from argosy.bench.harness.processes import free_ports
+from argosy.bench.harness.cluster import START_SECONDS_MAX, GatewayCluster, wait_for
 
 
 def require_program(name):
@@ -19,20 +18,8 @@ def require_program(name):
         pytest.skip(f"{name} is not installed; it is in Debian's etcd-client and etcd-server, which .ci/run unpacks")
 
 
-class EtcdCluster(ProcessCluster):
-    """The node in slot k serves etcd's API on `ports[k]`, also after a restart."""
-
-    def __init__(self):
-        super().__init__()
-        self.ports = {}
-
-    def _spawn(self, slot, extra_args):
-        port = self.ports.setdefault(slot, free_ports(1)[0])
-        return super()._spawn(slot, [*extra_args, f"--etcd-listen=127.0.0.1:{port}"])
-
-    @property
-    def endpoints(self):
-        return [f"127.0.0.1:{port}" for port in self.ports.values()]
+class EtcdCluster(GatewayCluster):
+    """A cluster with access to its logs and to the JSON form of the API."""
 
     def log(self, slot):
         return (self.directory / f"n{slot}.log").read_text()

@@ -1,0 +1,123 @@
+"""Puts and linearizable gets through etcd's API, from one load generator, on Argosy's gateways and on etcd."""
+
+import asyncio
+import time
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, replace
+from random import Random
+
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, GatewayCluster
+from argosy.bench.harness.etcd import EtcdCluster, require_etcd
+from argosy.bench.harness.processes import system_busy_seconds
+from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, encode_fields
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
+from argosy.bench.scenarios.coordination.loads import FINISH_SECONDS_MAX, Meter
+from argosy.bench.scenarios.coordination.run import NODES, WARM_UP_SECONDS
+from argosy.gateway.process.protocols import PROTOCOLS
+from argosy.ranges.base.keys import ETCD_SPACE
+
+VALUE_BYTES = 100
+LOADERS = 64
+METHODS = {"put": "/etcdserverpb.KV/Put", "get": "/etcdserverpb.KV/Range"}
+
+
+@dataclass(frozen=True, slots=True)
+class EtcdApiParams:
+    """The shape of the load. `ranges` concerns only Argosy."""
+
+    connections: int = 64
+    inflight: int = 1
+    ranges: int = 1
+    keys: int = 10_000
+    seconds: float = 3.0
+    runs: int = 3
+    seed: int = 1
+
+
+def _key(number: int) -> bytes:
+    return b"key-%012d" % number
+
+
+def _requests(operation: str, keys: int) -> list[tuple[bytes, bytes]]:
+    """Return the request for each key, with bytes that its reply must contain. Each key has a value of its own."""
+    rows = [(key, key.ljust(VALUE_BYTES, b"v")) for key in map(_key, range(keys))]
+    if operation == "put":
+        return [(encode_fields((1, key), (2, value)), b"") for key, value in rows]
+    return [(encode_fields((1, key)), value) for key, value in rows]
+
+
+def run(params: EtcdApiParams, peer: str | None, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+    """Yield the rows of the puts, and then those of the gets."""
+    if not PROTOCOLS["etcd"].is_installed:
+        raise BenchFailed("the `etcd` extra is not installed; run pip install '.[etcd]' in a clone of Argosy")
+    if peer:
+        require_etcd(with_h2load=False)
+    with ExitStack() as stack:
+        progress(f"starting {NODES} nodes")
+        cluster = stack.enter_context(GatewayCluster())
+        cluster.start(NODES, CLUSTER_SETTINGS)
+        bounds = [_key(params.keys * each // params.ranges) for each in range(1, params.ranges)]
+        cluster.split_at(bounds, key_space=ETCD_SPACE)
+        cluster.wait_settled(params.ranges)
+        systems = {"argosy": (cluster.endpoints, [each.pid for each in cluster.processes])}
+        if peer:
+            etcd = stack.enter_context(EtcdCluster(probes=0))
+            systems["etcd"] = etcd.addresses, etcd.pids
+        for name, (addresses, _) in systems.items():
+            progress(f"{name}: loading {params.keys:,} keys")
+            asyncio.run(_load(addresses[0], _requests("put", params.keys)))
+        shape = {"nodes": NODES} | {name: getattr(params, name) for name in ("connections", "inflight", "ranges")}
+        for operation in METHODS:
+            results: dict[str, list[RunResult]] = {name: [] for name in systems}
+            for number in range(params.runs + 1):  # Round 0 warms up.
+                for name, (addresses, pids) in systems.items():
+                    progress(f"{operation}: {name}, run {number} of {params.runs}")
+                    meter = Meter(params.seconds if number else min(WARM_UP_SECONDS, params.seconds), pids)
+                    results[name].append(asyncio.run(_measure(operation, addresses, params, meter)))
+            rows = [summary_row(name, f"etcd-{operation}", shape, runs[1:]) for name, runs in results.items()]
+            yield rows + [ratio_row(rows[0], theirs) for theirs in rows[1:]]
+
+
+async def _load(address: str, requests: Sequence[tuple[bytes, bytes]]) -> None:
+    remaining = iter(requests)
+
+    async def send() -> None:
+        for request, _ in remaining:
+            await connection.call(METHODS["put"], request)
+
+    with closing(await connect_grpc(address)) as connection:
+        async with asyncio.TaskGroup() as tasks:
+            for _ in range(LOADERS):
+                tasks.create_task(send())
+
+
+async def _measure(operation: str, addresses: Sequence[str], params: EtcdApiParams, meter: Meter) -> RunResult:
+    """Send requests for uniformly chosen keys. As with etcd's own client, every member gets an equal share."""
+    requests, method, rng = _requests(operation, params.keys), METHODS[operation], Random(params.seed)
+
+    async def send(connection: GrpcConnection) -> None:
+        while meter.is_running():
+            (request, expected), sent = rng.choice(requests), time.perf_counter()
+            if expected not in await connection.call(method, request):
+                raise BenchFailed("a get did not return the value of its key")
+            meter.record(sent)
+
+    with ExitStack() as stack:
+        connections = [
+            stack.enter_context(closing(await connect_grpc(addresses[number % len(addresses)])))
+            for number in range(params.connections)
+        ]
+        busy = system_busy_seconds()
+        meter.start()
+        try:
+            async with asyncio.timeout(params.seconds + FINISH_SECONDS_MAX), asyncio.TaskGroup() as tasks:
+                for connection in connections * params.inflight:
+                    tasks.create_task(send(connection))
+        except TimeoutError:
+            raise BenchFailed(f"a {operation} got no reply within {FINISH_SECONDS_MAX:.0f} s") from None
+        result = meter.finish()
+        cores = (system_busy_seconds() - busy) / result.seconds
+        return replace(result, other_cores=max(0.0, cores - result.server_cores - result.generator_share))

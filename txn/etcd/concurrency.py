@@ -8,7 +8,7 @@ from typing import Final, cast
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.txn.client.retries.loop import BACKOFF_SECONDS_MAX
-from argosy.txn.etcd.errors import NoLeader, NotLeader, SessionExpired
+from argosy.txn.etcd.errors import Compacted, NoLeader, NotLeader, SessionExpired
 from argosy.txn.etcd.model import (
     BY_CREATE,
     DELETE,
@@ -47,24 +47,27 @@ class Contender:
     def acquire(self) -> Coro[CampaignResponse]:
         """Join the queue, and wait until all earlier keys are gone. A lease that is queued already keeps its place."""
         store, entry = self._store, self._entry
-        yield from self._join()
+        is_new = yield from self._join()
         earlier = _by_age(entry.name, SORT_DESCEND)
         earlier.max_create_revision, earlier.keys_only = entry.rev - 1, True
+        # As in etcd, a contender that has no predecessor gets the revision of its key, which clients use for fencing.
+        earlier.revision = entry.rev if is_new else 0
         while True:
             try:
                 response = yield from store.txn(TxnRequest([_created_at(entry.key, entry.rev)], [earlier], []))
                 if not response.succeeded:
                     raise SessionExpired()
                 kvs = cast(RangeResponse, response.responses[0]).kvs
+                revision = earlier.revision or response.revision
                 if not kvs:
-                    return CampaignResponse(response.revision, entry)
-                yield from _next_events(
-                    store, WatchCreateRequest(kvs[0].key, b"", response.revision + 1, False, (PUT,))
-                )
-            except Unavailable:  # An outage must not cost the contender its place.
+                    return CampaignResponse(revision, entry)
+                yield from _next_events(store, WatchCreateRequest(kvs[0].key, b"", revision + 1, False, (PUT,)))
+            except (Unavailable, Compacted):  # Neither must cost the contender its place.
                 yield Sleep(BACKOFF_SECONDS_MAX)
+            earlier.revision = 0
 
-    def _join(self) -> Coro[None]:
+    def _join(self) -> Coro[bool]:
+        """Put the contender's key unless it exists, and return whether it is new."""
         store, entry = self._store, self._entry
         entry.lease = entry.lease or (yield from store.leases.grant(SESSION_TTL_SECONDS)).id
         entry.key = b"%s/%x" % (entry.name, entry.lease)
@@ -76,6 +79,7 @@ class Contender:
             entry.rev = existing.create_revision
             if self._value is not None and existing.value != self._value:
                 yield from proclaim(store, entry, self._value)
+        return response.succeeded
 
     def withdraw(self) -> Coro[None]:
         """Leave the queue after `acquire` has failed or was cancelled."""

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.txn.etcd.errors import InvalidRequest
+from argosy.txn.etcd.errors import InvalidRequest, KeyNotFound
 from argosy.txn.etcd.model import (
     BY_VALUE,
     NOT_EQUAL,
@@ -25,6 +25,7 @@ RESPONSE_BYTES_MAX: Final = 64 << 20  # the keys and values that one request may
 KEY_OVERHEAD_BYTES: Final = 128  # counted for each of those keys
 
 DUPLICATE_KEY: Final = "etcdserver: duplicate key given in txn request"
+EMPTY_OPERATION: Final = TxnRequest([], [], [])  # This very object stands for an operation that holds no request.
 
 
 def check_key(key: bytes) -> None:
@@ -77,6 +78,8 @@ def _check_operations(request: TxnRequest, limit: int) -> None:
         if not (0 <= compare.result <= NOT_EQUAL and 0 <= compare.target <= TARGET_LEASE):
             raise InvalidRequest("argosy: a comparison has an unknown result or target")
     for operation in request.success + request.failure:
+        if operation is EMPTY_OPERATION:
+            raise KeyNotFound()
         if isinstance(operation, RangeRequest):
             check_range(operation)
         elif isinstance(operation, PutRequest):

@@ -8,7 +8,8 @@ from typing import Any, Final
 
 from argosy.gateway.etcd.schema import pb
 from argosy.txn.etcd import model
-from argosy.txn.etcd.errors import InvalidRequest, KeyNotFound
+from argosy.txn.etcd.errors import InvalidRequest
+from argosy.txn.etcd.validation import EMPTY_OPERATION
 
 RAFT_TERM: Final = 1  # Ranges have terms of their own. Some clients only require that this one never falls.
 # The comparisons and operations of a Txn at all levels. This bounds the work before `txn/etcd/validation.py` sees it.
@@ -81,7 +82,7 @@ def txn_request(message: Any) -> model.TxnRequest:
                 return delete_request(message.request_delete_range)
             case "request_txn":
                 return txn(message.request_txn)
-        raise KeyNotFound  # This is etcd's answer to an empty operation.
+        return EMPTY_OPERATION
 
     return txn(message)
 

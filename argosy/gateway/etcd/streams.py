@@ -8,6 +8,7 @@ from argosy.gateway.etcd.cluster import VERSION
 from argosy.gateway.etcd.context import CallContext
 from argosy.gateway.etcd.convert import RAFT_TERM
 from argosy.gateway.etcd.schema import pb
+from argosy.gateway.etcd.unary import relay
 from argosy.gateway.rpc.status import Code, RpcError
 from argosy.node.base.coroutine import Gather
 from argosy.txn.etcd.concurrency import Contender, Observer
@@ -49,7 +50,7 @@ async def _acquire(context: CallContext, request: Any, value: bytes | None) -> C
     account = await context.log_in()
     contender = Contender(account.store, request.name, request.lease, value)
     try:
-        response = await context.run(contender.acquire())
+        response = await context.run(relay(contender.acquire()))
         await trio.lowlevel.checkpoint_if_cancelled()
         return response
     except BaseException:

@@ -1,16 +1,17 @@
 """The methods that are one coroutine, from a request message to a response message."""
 
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from argosy.gateway.etcd import convert
 from argosy.gateway.etcd.convert import Responses
 from argosy.gateway.etcd.schema import pb
 from argosy.node.base.coroutine import Coro
 from argosy.txn.etcd import concurrency, model
-from argosy.txn.etcd.errors import EtcdError
+from argosy.txn.etcd.errors import EtcdError, InvalidRequest, LeaseNotFound
 from argosy.txn.etcd.store import EtcdStore
 
 FEW_KEYS: Final = 16
+T = TypeVar("T")
 
 
 def reads_many_keys(request: Any) -> bool:
@@ -79,20 +80,28 @@ def list_leases(store: EtcdStore, responses: Responses, _: Any) -> Coro[Any]:
     return responses.new(pb.LeaseLeasesResponse, response.revision, leases=[{"ID": each} for each in response.leases])
 
 
+def relay(coroutine: Coro[T]) -> Coro[T]:
+    """Run a step of a lock or an election. etcd passes on the text of a refusal there, but with the code Unknown."""
+    try:
+        return (yield from coroutine)
+    except (InvalidRequest, LeaseNotFound) as error:
+        raise EtcdError(error.message) from error
+
+
 def unlock(store: EtcdStore, responses: Responses, request: Any) -> Coro[Any]:
     """Answer Lock.Unlock."""
-    return responses.new(pb.HeaderResponse, (yield from concurrency.unlock(store, request.key)))
+    return responses.new(pb.HeaderResponse, (yield from relay(concurrency.unlock(store, request.key))))
 
 
 def proclaim(store: EtcdStore, responses: Responses, request: Any) -> Coro[Any]:
     """Answer Election.Proclaim."""
-    revision = yield from concurrency.proclaim(store, _leader_key(request), request.value)
+    revision = yield from relay(concurrency.proclaim(store, _leader_key(request), request.value))
     return responses.new(pb.HeaderResponse, revision)
 
 
 def resign(store: EtcdStore, responses: Responses, request: Any) -> Coro[Any]:
     """Answer Election.Resign."""
-    return responses.new(pb.HeaderResponse, (yield from concurrency.resign(store, _leader_key(request))))
+    return responses.new(pb.HeaderResponse, (yield from relay(concurrency.resign(store, _leader_key(request)))))
 
 
 def leader(store: EtcdStore, responses: Responses, request: Any) -> Coro[Any]:

@@ -87,13 +87,13 @@ class _WatchStream:
         """Start a watch, or tell the client why not. Other failures end the stream, so that the client retries."""
         try:
             store = (await self._context.log_in()).store
+            watcher = _Watcher(store, convert.watch_request(message), message.fragment)
             if message.watch_id in self._watchers and message.watch_id:
                 raise InvalidRequest("mvcc: duplicate watch ID provided on the WatchStream")
             if message.watch_id == NO_WATCH or max(len(message.key), len(message.range_end)) > WATCH_KEY_BYTES_MAX:
                 raise InvalidRequest("argosy: the watch has the reserved id -1, or its key is too long")
             if self._context.services.watches >= WATCHES_MAX:
                 raise InvalidRequest(TOO_MANY_REQUESTS)
-            watcher = _Watcher(store, convert.watch_request(message), message.fragment)
             revision = await self._open(watcher)
         except _REFUSALS as error:
             self._send(self._known_revision, NO_WATCH, created=True, canceled=True, cancel_reason=_cancel_reason(error))

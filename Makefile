@@ -18,6 +18,7 @@ help:
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
 	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
+	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
 	@echo "make bench-full     Run the same benchmarks and the long ones (up to an hour)."
@@ -51,8 +52,12 @@ fuzz: $(READY)
 	$(BIN)/python -m tests.fuzz $(if $(SEED),--seed $(SEED))
 
 chaos: $(READY)
+ifeq ($(FAULTS),etcd)
+	ETCD_SEED=$(or $(SEED),$$$$) ETCD_KILLS=$(or $(KILLS),20) $(BIN)/python -m pytest -s tests/live/etcd/test_histories.py
+else
 	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) \
 		$(if $(DURATION),--seconds $(DURATION))
+endif
 
 # `make -k check` continues after a check fails.
 CHECKS := format lint types layers tidy

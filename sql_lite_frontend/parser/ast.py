@@ -450,6 +450,7 @@ class Explain:
 
     statement: Any
     analyze: bool = False
+    as_json: bool = False
 
 
 @dataclass(frozen=True, slots=True)

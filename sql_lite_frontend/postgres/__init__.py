@@ -10,6 +10,7 @@ cursors.py       a position in a result, FETCH and MOVE
 commands.py      the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
 blocks.py        DO blocks
 databases.py     CREATE DATABASE and DROP DATABASE
+explain.py       the result of EXPLAIN, as text or as JSON
 copying.py       COPY FROM STDIN and COPY TO STDOUT
 state.py         settings that roll back with their transaction, and notices
 calls.py         the SQL functions that use settings or advisory locks, or sleep

@@ -23,6 +23,7 @@ from argosy.sql.postgres.cursors import Cursor, start_fetch
 from argosy.sql.postgres.databases import change_databases
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import in_failed_transaction
+from argosy.sql.postgres.explain import EXPLAIN_COLUMNS, explain_types, plan_as_json
 from argosy.sql.postgres.inlined import Inlined, plan_template
 from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import display_name
@@ -41,7 +42,6 @@ from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.planned import current_schema
 from argosy.sql.session.result import Result
 
-EXPLAIN_COLUMNS = ("QUERY PLAN",)
 SHOW_ALL_COLUMNS = ("name", "setting", "description")
 _SAVEPOINT_COMMANDS = {
     ast.Savepoint: "SAVEPOINT",
@@ -85,7 +85,7 @@ class Commands:
         source: Portal | Prepared | None = None
         match statement:
             case ast.Explain():
-                return EXPLAIN_COLUMNS, (TEXT,)
+                return EXPLAIN_COLUMNS, explain_types(statement)
             case ast.ShowSetting(name):
                 columns = SHOW_ALL_COLUMNS if name == "all" else (display_name(name.lower()),)
                 return columns, (TEXT,) * len(columns)
@@ -123,6 +123,8 @@ class Commands:
         result = yield from self._transactions.run(parsed, values, check)
         if self._state.locks.version != locks_version:
             objects.forget_mark()
+        if is_explain and parsed.statement.as_json:
+            result = plan_as_json(parsed.statement, result)
         if result.columns or is_query:
             portal.columns, portal.column_types = EXPLAIN_COLUMNS if is_explain else result.columns, result.column_types
         portal.count = result.count

@@ -24,9 +24,11 @@ from argosy.sql.statements.schema.spelling import adopt_references
 from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
 from argosy.sql.statements.types.enums import alter_enum, create_enum, drop_enums
 from argosy.sql.statements.types.extensions import create_extension, drop_extensions
+from argosy.sql.statements.types.namespace import empty_schema
 from argosy.sql.storage.key_encoding import table_prefix
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
+    changes.EmptySchema: empty_schema,
     types.CreateEnum: create_enum,
     types.AlterEnum: alter_enum,
     types.DropEnum: drop_enums,
@@ -93,8 +95,8 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
     param_types = parsed.param_types or parameter_types(params)
     query, _ = yield from bind_query(context, statement.query, param_types, parsed.param_spec.positions)
     columns = tuple(
-        ast.ColumnDef(each.name, each.type, False, None, declared=each.declared)
-        for each in result_columns(query, statement.columns, statement.table.location)
+        ast.ColumnDef(each.name, each.type, False, None, each.digits, each.scale, declared=each.declared)
+        for each in result_columns(context, query, statement.columns, statement.table.location)
     )
     created = yield from _create_table(context, ast.CreateTable(statement.table, columns, (), statement.if_not_exists))
     if not created or not statement.with_data:

@@ -13,6 +13,7 @@ from argosy.sql.base.system.catalog_views import CATALOG_VIEWS
 from argosy.sql.base.system.standard_views import STANDARD_VIEWS
 
 PG_CATALOG, INFORMATION_SCHEMA, PUBLIC = "pg_catalog", "information_schema", "public"
+PUBLIC_COMMENT = "standard public schema"
 # The domains of information_schema, and the types that take their place.
 STANDARD_DOMAINS = dict(
     sql_identifier="name",

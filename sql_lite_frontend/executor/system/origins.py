@@ -39,6 +39,12 @@ def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
     return replace(compiled, column_types=types)
 
 
+def numeric_precisions(root: Any) -> list[tuple[int, int]]:
+    """Return the digits and the scale of the table column that each output of a query passes on, or zeros."""
+    columns = {field: table.columns[position] for field, (table, position) in _sources(root).items()}
+    return [(columns[each].digits, columns[each].scale) if each in columns else (0, 0) for each in root.fields]
+
+
 def _sources(root: Any) -> Sources:
     """Return the column of each field in a plan that only passes one on."""
     sources: Sources = {}

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import JOINS_MAX
-from argosy.sql.base.system.relations import find_system_relation
+from argosy.sql.base.system.relations import PG_CATALOG, find_system_relation, system_relations
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.casts import cast, column_type
@@ -14,6 +14,17 @@ from argosy.sql.parser.postgres.output_names import output_name
 
 if TYPE_CHECKING:
     from argosy.sql.parser.postgres.translator import Translator
+
+# PostgreSQL defines some system views by a function, which clients also call. Here the view defines the function.
+# Each maps to its view, and to the column that the view adds, if any.
+VIEW_FUNCTIONS = {
+    "pg_available_extensions": ("pg_available_extensions", "installed_version"),
+    "pg_available_extension_versions": ("pg_available_extension_versions", "installed"),
+    "pg_cursor": ("pg_cursors", ""),
+    "pg_prepared_statement": ("pg_prepared_statements", ""),
+    "pg_show_all_settings": ("pg_settings", ""),
+    "pg_timezone_names": ("pg_timezone_names", ""),
+}
 
 
 def from_clause(translator: "Translator", nodes: Sequence[Node]) -> tuple[ast.FromItem | None, tuple[ast.Join, ...]]:
@@ -50,7 +61,7 @@ def _subquery(translator: "Translator", fields: Node) -> ast.DerivedTable:
     return ast.DerivedTable(query, alias or translator.queries.unused_alias(), columns, False, lateral=is_lateral)
 
 
-def _function(translator: "Translator", fields: Node) -> ast.TableFunction:
+def _function(translator: "Translator", fields: Node) -> ast.FromItem:
     """Translate a function in FROM. It sees the items before it, with or without LATERAL."""
     (alias, columns), calls = _alias(fields), []
     for each in fields["functions"]:
@@ -62,7 +73,17 @@ def _function(translator: "Translator", fields: Node) -> ast.TableFunction:
             calls[-1] = _with_columns(translator, calls[-1], listed)
         alias = alias or output_name({"val": node})
     call = calls[0] if len(calls) == 1 else ast.Call("rows from", tuple(calls), calls[0].location, dialect=POSTGRES)
+    if call.name in VIEW_FUNCTIONS and not call.arguments and "ordinality" not in fields:
+        return ast.DerivedTable(_view_query(call), alias, columns, False)
     return ast.TableFunction(call, alias, columns, call.location, "ordinality" in fields)
+
+
+def _view_query(call: ast.Call) -> ast.Select:
+    """Return the query that gives the rows of one of `VIEW_FUNCTIONS`."""
+    view, added = VIEW_FUNCTIONS[call.name]
+    names = (each.name for each in system_relations()[PG_CATALOG, view].columns if each.name != added)
+    outputs = tuple(ast.SelectItem(ast.Column(view, name, call.location, POSTGRES), name) for name in names)
+    return ast.Select(outputs, ast.SystemTable(PG_CATALOG, view, view, call.location), dialect=POSTGRES)
 
 
 def _with_columns(translator: "Translator", call: ast.Call, definitions: Sequence[Node]) -> ast.Call:

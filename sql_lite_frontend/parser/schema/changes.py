@@ -219,8 +219,15 @@ class Alter:
 
 
 @dataclass(frozen=True, slots=True)
+class EmptySchema:
+    """CREATE SCHEMA public or DROP SCHEMA public. `mode` is `create`, `restrict` or `cascade`."""
+
+    mode: str
+
+
+@dataclass(frozen=True, slots=True)
 class NoChange:
-    """A statement with IF EXISTS or IF NOT EXISTS that never has anything to do."""
+    """A statement, usually with IF EXISTS or IF NOT EXISTS, that never has anything to do."""
 
     notice: str
 

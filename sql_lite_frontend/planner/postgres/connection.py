@@ -28,6 +28,13 @@ def _call(name: str, environment: Environment, *arguments: Any) -> Any:
     return environment.session(name, *arguments)
 
 
+def _refuse_signal(name: str, *_: Any) -> bool:
+    raise SqlError("0A000", f"{name} is not supported", hint="cancel or close the connection from its client")
+
+
+# Before DROP DATABASE, tools call these for the other sessions in pg_stat_activity, which shows none.
+for _name in ("pg_cancel_backend", "pg_terminate_backend"):
+    define(_name, "int4", "bool", partial(_refuse_signal, _name), volatile=True)
 for _name, _arguments, _result in _SIGNATURES:
     define(_name, _arguments, _result, partial(_call, _name), volatile=True, context="environment")
 # It is not strict, because a NULL value resets the setting.

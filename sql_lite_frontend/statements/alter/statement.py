@@ -9,17 +9,23 @@ from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import columns, constraints, renaming
 from argosy.sql.statements.alter.shape import has_column
 from argosy.sql.statements.alter.types import set_type
+from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table, all_tables
 
 
 def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
-    """Execute ALTER TABLE, ALTER VIEW or ALTER INDEX. As in PostgreSQL, ALTER TABLE can also rename a view."""
+    """Execute ALTER TABLE, ALTER VIEW or ALTER INDEX. As in PostgreSQL, ALTER TABLE can rename any relation."""
     target, actions = statement.target, statement.actions
-    if statement.kind == "index":
+    kind = yield from context.schema.kind_of(context.transaction, target.name)
+    takes_any_relation = context.is_postgres and statement.kind == "table" and all(map(_renames_relation, actions))
+    if statement.kind == "index" or (takes_any_relation and not kind and (yield from _table_of_index(context, target))):
         yield from _alter_index(context, statement)
         return
-    kind = yield from context.schema.kind_of(context.transaction, target.name)
+    if takes_any_relation and kind == "sequence":
+        for action in actions:
+            yield from change_sequence(target.name, (("name", action.name.name),), context.state, context.rng)
+        return
     if not kind and statement.if_exists:
         context.state.session.notify(f'relation "{target.name}" does not exist, skipping')
         return
@@ -33,11 +39,19 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
             yield from _apply(context, (yield from context.table(target)), action)
 
 
-def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
-    target = statement.target
+def _renames_relation(action: Any) -> bool:
+    return isinstance(action, changes.Rename) and action.member is None
+
+
+def _table_of_index(context: SchemaContext, target: ast.TableName) -> Coro[Table | None]:
     found = yield from context.schema.index(context.transaction, target.name)
     tables = [found[0]] if found else (yield from all_tables(context.transaction))
-    table = next((each for each in tables if found or each.primary_key_constraint == target.name), None)
+    return next((each for each in tables if found or each.primary_key_constraint == target.name), None)
+
+
+def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
+    target = statement.target
+    table = yield from _table_of_index(context, target)
     if table is None and not statement.if_exists:
         raise SqlError("42704", f"index {target.name} does not exist", target.location)
     for action in statement.actions:

@@ -14,6 +14,7 @@ from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import load_tables
+from argosy.sql.executor.system.origins import numeric_precisions
 from argosy.sql.expression.nodes import Constant, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
@@ -45,7 +46,7 @@ def create_view(context: SchemaContext, statement: changes.CreateView) -> Coro[N
     if name in (yield from load_views(statement.query, context.schema, transaction)):
         raise SqlError("42P17", f"view {name} cannot read itself", location)
     query, _ = yield from bind_query(context, statement.query)
-    columns = result_columns(query, statement.columns, location)
+    columns = result_columns(context, query, statement.columns, location)
     view = View(old.id if old else (yield from allocate_id(transaction)), name, "", columns)
     if old is None:
         _put(context, view, statement.text)
@@ -72,7 +73,9 @@ def _is_placeholder(query: Any) -> bool:
     return all(any(each.value is None for each in find_nodes(output, ast.Constant)) for output in query.outputs)
 
 
-def result_columns(query: QueryPlan, aliases: tuple[ast.Column, ...], location: int) -> tuple[Column, ...]:
+def result_columns(
+    context: SchemaContext, query: QueryPlan, aliases: tuple[ast.Column, ...], location: int
+) -> tuple[Column, ...]:
     """Return the columns of a view or table that holds a query's result. Raises 42601 or 42701."""
     names, outputs = query.columns, map(to_client_type, query.root.fields)
     if len(aliases) > len(names):
@@ -82,9 +85,11 @@ def result_columns(query: QueryPlan, aliases: tuple[ast.Column, ...], location: 
     for position, name in enumerate(names):
         if name in names[:position]:
             raise SqlError("42701", f"column {name} appears more than once", location, "give one of them an alias")
+    # The type of an expression has no precision. In PostgreSQL's dialect, a plain column keeps that of its table.
+    precisions = numeric_precisions(query.root) if context.is_postgres else [(0, 0)] * len(names)
     return tuple(
-        Column(name, Type.TEXT if each.type is Type.NULL else each.type, False, declared=each.declared)
-        for name, each in zip(names, outputs, strict=True)
+        Column(name, Type.TEXT if each.type is Type.NULL else each.type, False, b"", *precision, declared=each.declared)
+        for name, each, precision in zip(names, outputs, precisions, strict=True)
     )
 
 

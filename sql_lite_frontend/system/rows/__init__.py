@@ -1,12 +1,13 @@
 """The rows of the system tables.
 
-    registry   the registry of row sources
-    tables     the rows of a table as tuples, and their cache
-    relations  pg_class, pg_attribute, pg_constraint and the other tables that describe the user's objects
-    builtin    pg_type, pg_proc and the other tables that describe the engine
-    types      enum labels and extensions
-    views      pg_tables, pg_roles, pg_settings and the other views of pg_catalog
-    standard   information_schema
+    registry      the registry of row sources
+    tables        the rows of a table as tuples, and their cache
+    relations     pg_class, pg_attribute, pg_constraint and the other tables that describe the user's objects
+    grouped_keys  the primary keys on which a view depends
+    builtin       pg_type, pg_proc and the other tables that describe the engine
+    types         enum labels and extensions
+    views         pg_tables, pg_roles, pg_settings and the other views of pg_catalog
+    standard      information_schema
 
 A table without a row source is empty, because Argosy has no objects of its kind.
 """

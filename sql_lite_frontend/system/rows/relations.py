@@ -5,7 +5,7 @@ from typing import Any
 
 from argosy.sql.base.arrays import Array, vector
 from argosy.sql.base.system.extensions import EXTENSIONS
-from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 from argosy.sql.system.builtins import HEAP_OID, INDEX_METHODS, operator_class
@@ -21,6 +21,7 @@ from argosy.sql.system.objects import (
     identity_code,
 )
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
+from argosy.sql.system.rows.grouped_keys import grouped_keys
 from argosy.sql.system.rows.registry import Row, rows_of
 from argosy.sql.system.types import OIDS, find_type
 
@@ -31,7 +32,6 @@ PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTEN
 ACTION_CODES = {"no action": "a", "restrict": "r", "cascade": "c", "set null": "n", "set default": "d"}
 DESCENDING = 3  # the indoption of DESC, which includes NULLS FIRST
 PUBLIC_ACL = Array((f"{SCHEMA_OWNER}=UC/{SCHEMA_OWNER}", f"=U/{SCHEMA_OWNER}"))
-PUBLIC_COMMENT = "standard public schema"
 
 
 def node_tree(kind: str, oid: int) -> str:
@@ -216,6 +216,8 @@ def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]
         yield PG_REWRITE, oid, PG_CLASS, view.oid, 0, "i"
         for source in filter(None, (objects.find(PUBLIC, name) for name in view.source.dependencies)):
             yield PG_REWRITE, oid, PG_CLASS, source.oid, 0, "n"
+        for key in dict.fromkeys(grouped_keys(view, objects)):
+            yield PG_REWRITE, oid, PG_CONSTRAINT, key.oid, 0, "n"
 
 
 def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:

@@ -6,6 +6,7 @@ alterations.py  ALTER TABLE and RENAME
 indexes.py      CREATE INDEX
 sequences.py    sequences and their options
 types.py        enum types and extensions
+schemas.py      the schema `public`
 databases.py    CREATE DATABASE and DROP DATABASE
 source.py       the text of the expressions and queries that the catalog stores
 tokens.py       where that text ends

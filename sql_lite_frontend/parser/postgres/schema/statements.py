@@ -7,7 +7,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
-from argosy.sql.parser.postgres.schema import source, types
+from argosy.sql.parser.postgres.schema import schemas, source, types
 from argosy.sql.parser.postgres.schema.alterations import alter_table, rename
 from argosy.sql.parser.postgres.schema.indexes import create_index
 from argosy.sql.parser.postgres.schema.names import columns, dotted_relation, object_kind, relation
@@ -45,6 +45,8 @@ def _drop(translator: Translator, node: Node) -> tuple[Any, str]:
         return changes.NoChange(f"{kind} does not exist, skipping"), tag
     if kind in ("type", "extension"):
         return types.drop(translator, node), tag
+    if kind == "schema":
+        return schemas.drop_schema(node), tag
     if kind not in ("table", "view", "index", "sequence"):
         raise unsupported(tag)
     names = tuple(dotted_relation(translator, strings(each["List"]["items"])) for each in node["objects"])
@@ -62,6 +64,8 @@ def _comment(translator: Translator, node: Node) -> tuple[Any, str]:
     kind = object_kind(node["objtype"])
     if kind in ("type", "extension"):
         return types.comment(translator, node), "COMMENT"
+    if kind == "schema":
+        return schemas.comment_on_schema(node), "COMMENT"
     if kind not in ("table", "view", "index", "sequence", "column", "constraint"):
         raise unsupported(f"COMMENT ON {kind.upper()}")
     parts = list(strings(node["object"]["List"]["items"]))
@@ -72,28 +76,27 @@ def _comment(translator: Translator, node: Node) -> tuple[Any, str]:
     return changes.Comment(kind, dotted_relation(translator, parts), member, text), "COMMENT"
 
 
-def _create_schema(_: Translator, node: Node) -> tuple[Any, str]:
-    if node.get("schemaname") != "public":
-        raise unsupported("CREATE SCHEMA", hint="there is one schema, public; give the tables' names a prefix")
-    if not node.get("if_not_exists"):
-        raise SqlError("42P06", 'schema "public" already exists')
-    return changes.NoChange('schema "public" already exists, skipping'), "CREATE SCHEMA"
+def _alter_owner(translator: Translator, node: Node) -> tuple[Any, str]:
+    if node["objectType"] == "OBJECT_SCHEMA":
+        return schemas.alter_schema_owner(node), "ALTER SCHEMA"
+    return types.alter_owner(translator, node)
 
 
 # Maps the parser's name for a statement to the function that returns its AST and its command tag.
 SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], tuple[Any, str]]] = {
     "AlterEnumStmt": types.alter_enum,
-    "AlterOwnerStmt": types.alter_owner,
+    "AlterOwnerStmt": _alter_owner,
     "AlterSeqStmt": alter_sequence,
     "AlterTableStmt": alter_table,
     "CommentStmt": _comment,
     "CreateEnumStmt": types.create_enum,
     "CreateExtensionStmt": types.create_extension,
-    "CreateSchemaStmt": _create_schema,
+    "CreateSchemaStmt": schemas.create_schema,
     "CreateSeqStmt": create_sequence,
     "CreateStmt": create_table,
     "CreateTableAsStmt": create_table_as,
     "DropStmt": _drop,
+    "GrantStmt": schemas.grant,
     "IndexStmt": create_index,
     "RenameStmt": rename,
     "TruncateStmt": _truncate,

@@ -59,7 +59,7 @@ def test_a_syntax_error_has_its_position_in_the_whole_text():
         ("COPY t FROM '/etc/passwd'", "a file on the server"),
         ("COPY t FROM PROGRAM 'ls'", "PROGRAM in COPY"),
         ("COPY t FROM STDIN WHERE a", "WHERE in COPY"),
-        ("EXPLAIN (FORMAT JSON) SELECT 1", "FORMAT JSON"),
+        ("EXPLAIN (FORMAT XML) SELECT 1", "FORMAT XML"),
         ("PREPARE TRANSACTION 'a'", "PREPARE TRANSACTION"),
         ("MERGE INTO a USING b ON true WHEN MATCHED THEN DELETE", "MERGE"),
         ("create or replace function f() returns int return 1", "CREATE OR REPLACE FUNCTION"),

@@ -1,0 +1,37 @@
+"""The result of EXPLAIN, as lines of text or as JSON."""
+
+import json
+from typing import Any
+
+from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.types import TypeInfo
+from argosy.sql.parser import ast
+from argosy.sql.postgres.statements import TEXT
+from argosy.sql.session.result import Result
+
+EXPLAIN_COLUMNS = ("QUERY PLAN",)
+JSON = named_type("json")
+
+
+def explain_types(statement: ast.Explain) -> tuple[TypeInfo, ...]:
+    """Return the type of the result's column."""
+    return (JSON if statement.as_json else TEXT,)
+
+
+def plan_as_json(statement: ast.Explain, result: Result) -> Result:
+    """Turn the indented lines of a plan into one value that is nested as PostgreSQL's is."""
+    lines = [line for (line,) in result.next_nowait() or ()]
+    summary = {"Summary": lines.pop()} if statement.analyze else {}
+    path: list[dict[str, Any]] = []
+    shift = 0
+    for line in lines:
+        node = {"Node Type": line.lstrip(" ")}
+        depth = (len(line) - len(node["Node Type"])) // 2
+        if path and not depth:  # Uncorrelated subqueries follow the main plan. They become children of its root.
+            shift = 1
+        del path[depth + shift :]
+        if path:
+            path[-1].setdefault("Plans", []).append(node)
+        path.append(node)
+    text = json.dumps([{"Plan": path[0], **summary}], indent=2, ensure_ascii=False)
+    return Result(EXPLAIN_COLUMNS, first_batch=[(text,)], column_types=(JSON,))

@@ -19,6 +19,7 @@ from argosy.sql.executor.operators import (
 from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan
 from argosy.sql.executor.pushed.translation import push_aggregation, push_scan
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
+from argosy.sql.executor.query.locking import input_for
 from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
 from argosy.sql.executor.query.sets import build_lateral, build_project_set
 from argosy.sql.executor.query.sort import build_sort
@@ -270,7 +271,7 @@ def _build_over_source(node: Any, source: OperatorFactory, instrument: Instrumen
         case plan.ProjectSet():
             return build_project_set(node, source)
         case plan.Filter() | plan.Project():
-            return build_map(source, compile_map(node))
+            return build_map(input_for(node, source), compile_map(node))
         case plan.GroupBy():
             return build_aggregation(node, source)
         case plan.Sort():

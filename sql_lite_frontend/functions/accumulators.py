@@ -1,10 +1,12 @@
 """The base class of accumulators, and those that keep their input until the end."""
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from heapq import merge
+from operator import itemgetter
 from typing import Any
 
 from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate, too_many_elements
+from argosy.sql.base.limits import SORT_RUN_ROWS
 
 
 class Count:
@@ -63,8 +65,14 @@ def with_sort_keys(value: Any, *keys: Any) -> tuple[Any, ...] | None:
     return None if value is None else (value, *keys)
 
 
-def _sort_key(position: int, nulls_high: bool, row: tuple[Any, ...]) -> tuple[bool, Any]:
-    return (row[position] is None) is nulls_high, row[position]
+def _sorted_by(rows: list[Any], position: int, descending: bool, nulls_first: bool) -> list[Any]:
+    """Sort rows stably by one column. Many rows are sorted in runs, because no other thread runs during a sort."""
+    key, nulls = itemgetter(position), [row for row in rows if row[position] is None]
+    others = [row for row in rows if row[position] is not None] if nulls else rows
+    starts = range(0, len(others), SORT_RUN_ROWS)
+    runs = [sorted(others[start : start + SORT_RUN_ROWS], key=key, reverse=descending) for start in starts]
+    others = runs[0] if len(runs) == 1 else list(merge(*runs, key=key, reverse=descending))
+    return nulls + others if nulls_first else others + nulls
 
 
 def ordered(make: Callable[[], Any], order: Sequence[tuple[bool, bool]]) -> Collector:
@@ -75,7 +83,7 @@ def ordered(make: Callable[[], Any], order: Sequence[tuple[bool, bool]]) -> Coll
 
     def finish(rows: list[Any]) -> Any:
         for position, (descending, nulls_first) in reversed(list(enumerate(order, 1))):
-            rows = sorted(rows, key=partial(_sort_key, position, descending == nulls_first), reverse=descending)
+            rows = _sorted_by(rows, position, descending, nulls_first)
         inner = make()
         inner.update([row[0] for row in rows])
         return inner.result()

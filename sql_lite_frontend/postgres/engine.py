@@ -15,6 +15,9 @@ from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, catalog_prefix, keyspace_of
 
 RunElsewhere = Callable[[Callable[[], Any]], Coro[Any]]  # calls a function outside the event loop
+# A longer text without parameters is data, which will not come again. Its tree is 40 times as large, and would
+# lengthen every collection of garbage.
+KEPT_LITERAL_CHARS = 64 << 10
 
 
 class PostgresEngine(SqlEngine):
@@ -38,6 +41,8 @@ class PostgresEngine(SqlEngine):
         if script is None:
             script = parse_script(text)
             self._scripts.add(text, script, text, STATEMENT_CACHE_SIZE)
+        if len(text) > KEPT_LITERAL_CHARS and not any(each.parameter_count for each in script):
+            del self._scripts[text]
         return script
 
     def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:

@@ -85,3 +85,14 @@ def test_retried_statement_locks_the_keys_of_the_rows_that_it_then_reads(pg, mon
     first = "SELECT min(k) FROM jobs WHERE NOT taken"
     assert pg(f"UPDATE jobs SET taken = true WHERE k = ({first}) RETURNING k, pg_try_advisory_lock(k)") == [(2, True)]
     assert (is_free(pg, 1), is_free(pg, 2)) == (True, False)
+
+
+def test_limit_stops_a_query_before_it_locks_further_rows(pg):
+    pg("CREATE TABLE jobs (k integer PRIMARY KEY); INSERT INTO jobs SELECT generate_series(1, 300)")
+    claim, other = "SELECT k FROM jobs WHERE pg_try_advisory_lock(k) LIMIT 2", pg.connect()
+    assert (pg(claim), other(claim)) == ([(1,), (2,)], [(3,), (4,)])
+    assert pg("SELECT k, pg_try_advisory_lock(k) FROM jobs WHERE k > 3 LIMIT 2") == [(4, False), (5, True)]
+    assert pg("SELECT k FROM jobs WHERE k = 4 AND pg_try_advisory_lock(k)") == [] and is_free(pg, 6)
+    newest = "SELECT k FROM (SELECT k FROM jobs ORDER BY -k) j WHERE pg_try_advisory_lock(k) LIMIT 1"
+    assert (pg(newest), other(newest)) == ([(300,)], [(299,)])
+    pg.wait(other.session.close())

@@ -1,11 +1,14 @@
 """Long statements give the event loop a turn, however expensive their rows are."""
 
+import subprocess
+import sys
 from itertools import chain, count
 
 import pytest
 
 from argosy.node.base.coroutine import Sleep
 from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS, TURN_SECONDS, Workspace
+from argosy.sql.postgres.engine import KEPT_LITERAL_CHARS
 from tests.sql.support.postgres_client import simple_query
 
 
@@ -99,3 +102,23 @@ def test_memory_of_aggregates_and_writes_is_limited_before_their_input_ends(pg, 
     pg("CREATE TABLE t (k integer PRIMARY KEY, x text)")
     assert pg.error(f"SELECT array_agg(x) FROM {rows}").state == "53200"
     assert pg.error(f"INSERT INTO t SELECT * FROM {rows}").state == "54000"
+
+
+@pytest.mark.parametrize(("value", "is_kept"), [("1", False), ("$1", True)])
+def test_tree_of_a_long_text_is_kept_only_if_it_has_parameters(pg, value, is_kept):
+    text = f"SELECT {value}, '{'x' * KEPT_LITERAL_CHARS}'"
+    assert (pg.engine.parse_script(text) is pg.engine.parse_script(text)) is is_kept
+
+
+def test_the_other_dialect_does_not_load_postgresql_s_parser_or_rules():
+    unwanted = "'pgparse', 'regex', 'argosy.sql.parser.postgres.scanner', 'argosy.sql.planner.postgres'"
+    program = f"import sys, argosy.dbapi; assert not sys.modules.keys() & {{{unwanted}}}"
+    subprocess.run([sys.executable, "-c", program], check=True)
+
+
+@pytest.mark.parametrize("order", ["", "DESC", "NULLS FIRST", "DESC NULLS LAST"])
+def test_ordered_aggregate_in_runs_sorts_like_order_by(pg, monkeypatch, order):
+    monkeypatch.setattr("argosy.sql.functions.accumulators.SORT_RUN_ROWS", 7)
+    rows, keys = "generate_series(1, 50) g", f"nullif(g % 4, 0) {order}, g % 3 DESC"
+    expected = [each for (each,) in pg(f"SELECT g FROM {rows} ORDER BY {keys}, g")]
+    assert list(pg.value(f"SELECT array_agg(g ORDER BY {keys}) FROM {rows}").items) == expected

@@ -41,7 +41,7 @@ class Threads:
             scope.cancel()
         if isinstance(outcome[0], Exception):
             raise outcome.pop()
-        return outcome[0]
+        return outcome.pop()
 
 
 def set_signal(signal: Signal) -> Coro[None]:

@@ -1,5 +1,8 @@
 """Statements of PostgreSQL sessions run with their user's rights."""
 
+import pytest
+
+from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.txn.access.acting import act_as
 from tests.sql.support.postgres_client import PostgresClient
@@ -19,3 +22,8 @@ def test_roles_limit_queries_writes_and_advisory_locks(cluster):  # noqa: F811
         assert reader.error(text).state == "42501", text
     for text in ("TABLE t", "PREPARE p AS TABLE t", "SELECT relname FROM pg_class", "COPY t TO STDOUT"):
         assert nobody.error(text).state == "42501", text
+    for text in ("CREATE DATABASE d", "SELECT setval('t_k_seq', 9)", "TRUNCATE t", "COPY t FROM STDIN"):
+        with pytest.raises(SqlError, match="42501"):
+            reader.answers(text, [b"5\n"])
+    reader("BEGIN; SAVEPOINT s; DELETE FROM t; RELEASE s")
+    assert (reader.error("COMMIT").state, writer("TABLE t")) == ("42501", [(1,)])

@@ -152,11 +152,12 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "secrets": (),
-    "uuid": (  # only the type; none of these modules calls its generators
+    "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
         "argosy/api/mapping/keys.py",
         "sql_lite_frontend/base/values.py",
         "sql_lite_frontend/base/postgres/*",
         "sql_lite_frontend/functions/environment.py",
+        "sql_lite_frontend/functions/postgres/extensions.py",
         "sql_lite_frontend/storage/*_encoding.py",
         "sql_lite_frontend/executor/spill/codec.py",
     ),

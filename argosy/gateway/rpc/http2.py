@@ -1,7 +1,7 @@
 """The server's side of an HTTP/2 connection (RFC 9113), without priorities and pushes. Sans-IO.
 
-The `hpack` library codes the headers. The frames are handled here, because the state machine of `h2` alone takes as
-much CPU time for a unary call as etcd takes for the whole request.
+The `hpack` library codes the headers. The frames are handled here, because the state machine of `h2` takes ten times
+as much CPU time for a unary call. In `argosy bench etcd`, that made a get cost 60% more over all processes.
 
 Responses obey the client's flow control. The client's own windows are reopened at once, because receivers have limits
 of their own, and a call that exceeds one should fail rather than block its connection.
@@ -95,7 +95,7 @@ class _Stream(Exchange):
             self.connection.send_headers(self, _encode_headers(status, headers), last)
 
     def write(self, data: bytes) -> None:
-        if self.is_open:
+        if self.is_open and self.headers[b":method"] != b"HEAD":
             self.connection.send_data(self, data)
 
     def end(self, trailers: Headers = ()) -> None:

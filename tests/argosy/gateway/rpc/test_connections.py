@@ -87,6 +87,13 @@ def test_a_repeated_header_block_is_decoded_again_after_the_table_has_changed():
     assert [each.exchange.headers[b"token"] for each in pair.server.calls] == tokens
 
 
+def test_the_response_to_head_has_no_body():
+    pair = Pair()
+    pair.server.connection.on_request = lambda exchange: exchange.reply(200, b"text/plain", b"body")
+    pair.client.send_headers(1, [(":method", "HEAD"), (":scheme", "http"), (":authority", "a"), (":path", "/")], True)
+    assert not any(each.data for each in pair.settle(events.DataReceived))
+
+
 def test_the_oldest_slow_call_is_evicted_beyond_the_budget():
     pair = Pair(BufferBudget(450_000))
     first, *_ = [pair.send("/one", LARGE) for _ in range(3)]

@@ -103,6 +103,8 @@ SQLSTATE_NAMES = {
     "57P03": "cannot connect now",
     "57P05": "idle session timeout",
     "P0001": "raised exception",
+    "P0002": "no data found",
+    "P0003": "too many rows",
     "XX000": "internal error",
 }
 

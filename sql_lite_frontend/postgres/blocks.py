@@ -1,29 +1,31 @@
 """The execution of DO blocks, whose statements run one by one in the session's transaction."""
 
-from typing import Any
-
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.blocks import Block, Body, If, Raise
-from argosy.sql.parser.postgres.script import parse_script
-from argosy.sql.parser.utility import postgres_ast
+from argosy.sql.parser.postgres.blocks import Assign, Block, Body, For, If, Raise, Return, Statement
+from argosy.sql.postgres.block_variables import BOOL, INT4, Evaluator, Value, Variable
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.state import PostgresState
-from argosy.sql.postgres.statements import undescribed
+from argosy.sql.postgres.statements import TEXT
 from argosy.sql.postgres.transactions import Transactions
-from argosy.sql.session.result import Result
 
 SAVEPOINT = ""  # No client can give a savepoint this name.
 # No handler may hide an unsupported feature, a syntax error, a conflict, a limit or a cancellation.
 UNCAUGHT_STATES = ("0A", "42601", "40", "53", "54", "57", "XX")
-_SESSION_STATEMENTS = ast.TransactionStmt | ast.SubtransactionStmt | ast.SettingStmt | Block
+MESSAGE_CHARS_MAX = 16_384
 
 
 class BlockRun:
     """One execution of a DO statement."""
 
-    def __init__(self, transactions: Transactions, state: PostgresState) -> None:
+    def __init__(self, engine: PostgresEngine, transactions: Transactions, state: PostgresState) -> None:
         self._transactions, self._state = transactions, state
+        self._workspace = engine.workspace
+        self._sql = Evaluator(engine, transactions)
+        self._found = self._sql.variables["found"] = Variable("boolean", Value(False, BOOL))
+        self._has_returned = False
 
     def run(self, block: Block) -> Coro[None]:
         """Execute the block. Raises SqlError."""
@@ -35,6 +37,15 @@ class BlockRun:
             raise
 
     def _block(self, block: Block) -> Coro[None]:
+        with self._sql.scope() as variables:
+            for each in block.variables:
+                variable = Variable(each.type, {})
+                if not variable.is_record or each.value != "NULL":
+                    yield from self._sql.store(variable, (yield from self._sql.evaluate(each.value)))
+                variables[each.name] = variable
+            yield from self._guarded_body(block)
+
+    def _guarded_body(self, block: Block) -> Coro[None]:
         transactions, handler = self._transactions, Body()
         if not block.handlers:
             yield from self._body(block.body)
@@ -48,7 +59,9 @@ class BlockRun:
                 yield from self._leave()
                 raise
             yield from transactions.use_savepoint(ast.RollbackTo(SAVEPOINT))
-            handler = matching[0]
+            handler, reported = matching[0], client_error(error)
+            for name, text in (("sqlstate", reported.state), ("sqlerrm", reported.message)):
+                self._sql.variables[name] = Variable("text", Value(text, TEXT))
         yield from self._leave()
         yield from self._body(handler)
 
@@ -57,34 +70,85 @@ class BlockRun:
             yield from self._transactions.use_savepoint(ast.Release(SAVEPOINT))
 
     def _body(self, body: Body) -> Coro[None]:
+        yield from self._workspace.pace(1)  # A loop must give way even if its body is empty.
         for step in body:
             match step:
                 case Block():
                     yield from self._block(step)
                 case If(branches):
                     yield from self._choose(branches)
-                case Raise("exception", message):
-                    raise SqlError("P0001", message)
-                case Raise(level, message):
-                    (self._state.warn if level == "warning" else self._state.notify)(message)
-                case _ if (yield from self._execute(step)).columns:
-                    raise SqlError("42601", "query has no destination for result data")
+                case For():
+                    yield from self._loop(step)
+                case Assign(name, value):
+                    yield from self._sql.store(self._sql.variable(name), (yield from self._sql.evaluate(value)))
+                case Raise():
+                    yield from self._raise(step)
+                case Return():
+                    self._has_returned = True
+                case _:
+                    yield from self._statement(step)
+            if self._has_returned:
+                return
 
     def _choose(self, branches: tuple[tuple[str, Body], ...]) -> Coro[None]:
         for condition, body in branches:
-            result = yield from self._execute(f"SELECT CASE WHEN {condition}\nTHEN true ELSE false END")
-            if (yield from result.next()) == [(True,)]:
+            if (yield from self._sql.evaluate_as(condition, "boolean")):
                 yield from self._body(body)
                 return
 
-    def _execute(self, text: str) -> Coro[Result]:
-        source, *others = parse_script(text)
-        statement: Any = source.statement
-        if isinstance(statement, postgres_ast.Refused):
-            raise statement.error
-        is_of_session = isinstance(statement, _SESSION_STATEMENTS) or statement.__module__ == postgres_ast.__name__
-        if is_of_session or others:
-            raise SqlError("0A000", f"{source.tag} in a DO block is not supported")
-        if source.parameter_count:
-            raise SqlError("42P02", f"there is no parameter ${source.parameter_count}")
-        return self._transactions.run(undescribed(source).parsed, ())
+    def _raise(self, step: Raise) -> Coro[None]:
+        message, style = step.parts[0], self._state.text_style(self._transactions.state)
+        for argument, part in zip(step.arguments, step.parts[1:], strict=True):
+            value, kind = yield from self._sql.evaluate(argument)
+            message = f"{message}{'<NULL>' if value is None else style.encoder(kind)(value)}{part}"[:MESSAGE_CHARS_MAX]
+        if step.level == "exception":
+            raise SqlError("P0001", message)
+        (self._state.warn if step.level == "warning" else self._state.notify)(message)
+
+    def _statement(self, step: Statement) -> Coro[None]:
+        rows = yield from self._sql.run(step)
+        if step.into and not rows.columns:
+            raise SqlError("42601", "INTO used with a command that cannot return data")
+        if rows.columns and not step.into and step.kind == "sql":
+            raise SqlError("42601", "query has no destination for result data", hint="use PERFORM instead of SELECT")
+        first = yield from rows.next()
+        if step.strict and first is None:
+            raise SqlError("P0002", "query returned no rows")
+        takes_one = step.strict or (step.into and step.kind == "sql" and rows.count >= 0)
+        if takes_one and (yield from rows.next()) is not None:
+            raise SqlError("P0003", "query returned more than one row")
+        if step.into:
+            yield from self._sql.store_row(step.into, rows, first)
+        while not step.into and (yield from rows.next()) is not None:  # The other rows can have effects or errors.
+            pass
+        if step.kind != "execute" and (rows.columns or rows.count >= 0):
+            self._found.value = Value(first is not None or rows.count > 0, BOOL)
+
+    def _loop(self, step: For) -> Coro[None]:
+        has_run = False
+        if isinstance(step.source, Statement):
+            rows = yield from self._sql.run(step.source)
+            if not rows.columns or step.source.into:
+                raise SqlError("42601", "FOR needs a statement that returns rows")
+            yield from rows.cursor.detach(defer_errors=False)  # The loop must not see its own writes.
+            while not self._has_returned and (row := (yield from rows.next())) is not None:
+                has_run = True
+                yield from self._sql.store_row(step.targets, rows, row)
+                yield from self._body(step.body)
+        else:
+            has_run = yield from self._count(step.targets[0], *step.source, step.body)
+        self._found.value = Value(has_run, BOOL)
+
+    def _count(self, name: str, lower: str, upper: str, body: Body) -> Coro[bool]:
+        """Run a loop over integers, and return whether there were any."""
+        first = yield from self._sql.evaluate_as(lower, "integer")
+        last = yield from self._sql.evaluate_as(upper, "integer")
+        if first is None or last is None:
+            raise SqlError("22004", "a bound of a FOR loop cannot be null")
+        with self._sql.scope() as variables:
+            for number in range(first, last + 1):
+                variables[name] = Variable("integer", Value(number, INT4))
+                yield from self._body(body)
+                if self._has_returned:
+                    break
+        return bool(first <= last)

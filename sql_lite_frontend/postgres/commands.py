@@ -370,7 +370,7 @@ class Commands:
     def _do(self, _: Portal, statement: Block) -> Coro[None]:
         yield from self._objects.detach_portals(0)
         locks_version = self._state.locks.version
-        yield from BlockRun(self._transactions, self._state).run(statement)
+        yield from BlockRun(self._engine, self._transactions, self._state).run(statement)
         if self._state.locks.version != locks_version:
             self._objects.forget_mark()
 

@@ -10,7 +10,7 @@ from argosy.sql.postgres.statements import TEXT
 from argosy.sql.session.result import Result
 
 EXPLAIN_COLUMNS = ("QUERY PLAN",)
-JSON = named_type("json")
+JSON = named_type("json").info
 
 
 def explain_types(statement: ast.Explain) -> tuple[TypeInfo, ...]:

@@ -1,15 +1,21 @@
-"""The parser for DO blocks, as far as migrations use them to make a statement conditional.
+"""The parser for DO blocks: the part of PL/pgSQL that migrations and maintenance scripts use.
 
-It reads PL/pgSQL's blocks, IF, EXCEPTION, NULL and RAISE with a plain message. SQL statements and conditions stay text
-until they run. Variables, loops and dynamic SQL are refused.
+SQL statements, expressions and types stay text until they run, because earlier steps can create what they name.
 """
 
+import re
 from dataclasses import dataclass
+from itertools import islice, pairwise
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.parser.postgres.nodes import Node, unsupported
-from argosy.sql.parser.postgres.schema.tokens import tokens_of
+from argosy.sql.base.system.names import parse_name
+from argosy.sql.parser.postgres.library import parse_tree
+from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
+from argosy.sql.parser.postgres.scanner import scan
+from argosy.sql.parser.postgres.schema.source import require_no_parameters
+from argosy.sql.parser.postgres.schema.tokens import Tokens, items, tokens_of
+from argosy.sql.parser.postgres.translator import Translator
 
 DEPTH_MAX = 32
 # Maps the name of a condition to the start of the SQLSTATEs that it matches.
@@ -20,21 +26,61 @@ CONDITIONS = {
     "dependent_objects_still_exist": "2BP01", "integrity_constraint_violation": "23", "not_null_violation": "23502",
     "foreign_key_violation": "23503", "unique_violation": "23505", "check_violation": "23514",
     "invalid_parameter_value": "22023", "invalid_text_representation": "22P02", "raise_exception": "P0001",
+    "no_data_found": "P0002", "too_many_rows": "P0003", "division_by_zero": "22012", "data_exception": "22",
 }  # fmt: skip
 _REFUSED_WORDS = (
-    "declare", "execute", "perform", "for", "foreach", "loop", "while", "case", "return", "assert", "get", "open",
-    "exit", "continue", "call", "commit", "rollback", "select", "<<",
+    "foreach", "loop", "while", "case", "assert", "get", "open", "exit", "continue", "call", "commit", "rollback",
 )  # fmt: skip
+_REFUSED_IN_DECLARATION = ("constant", "cursor", "alias", "collate", "not", "%")
+_TAKES_VARIABLES = frozenset(("SelectStmt", "InsertStmt", "UpdateStmt", "DeleteStmt", "CreateTableAsStmt"))
 _BODY_ENDS = ("end", "else", "elsif", "elseif", "exception", "when")
-Body = tuple[Any, ...]  # Each step is the text of an SQL statement, or one of the classes below.
+Body = tuple[Any, ...]  # Each step is an instance of one of the classes below.
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    """An SQL statement, whose first row goes `into` variables. PERFORM and EXECUTE may have rows that go nowhere.
+
+    For EXECUTE, `text` is the expression that gives the statement, and `using` has those of its parameters.
+    """
+
+    kind: str  # `sql`, `perform` or `execute`
+    text: str
+    into: tuple[str, ...] = ()
+    strict: bool = False
+    using: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Assign:
+    """An assignment, or with a `type` the declaration of a variable."""
+
+    name: str
+    value: str
+    type: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """BEGIN ... END. Each handler has the starts of the SQLSTATEs that it catches."""
+    """DECLARE ... BEGIN ... END. Each handler has the starts of the SQLSTATEs that it catches."""
 
+    variables: tuple[Assign, ...]
     body: Body
     handlers: tuple[tuple[tuple[str, ...], Body], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class For:
+    """FOR over the rows of a statement, or over the integers between two expressions."""
+
+    targets: tuple[str, ...]
+    source: Statement | tuple[str, str]
+    body: Body
+
+
+@dataclass(frozen=True, slots=True)
+class Return:
+    """RETURN."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,10 +92,11 @@ class If:
 
 @dataclass(frozen=True, slots=True)
 class Raise:
-    """RAISE. `level` is `notice`, `warning` or `exception`."""
+    """RAISE. `level` is `notice`, `warning` or `exception`. The values of `arguments` go between the `parts`."""
 
     level: str
-    message: str
+    parts: tuple[str, ...]
+    arguments: tuple[str, ...]
 
 
 def do_statement(node: Node) -> tuple[Any, str]:
@@ -66,7 +113,6 @@ class _BlockParser:
 
     def parse(self) -> Block:
         self._refuse_next()
-        self._expect("begin")
         block = self._block(0)
         self._accept(";")
         self._expect("")
@@ -89,21 +135,48 @@ class _BlockParser:
 
     def _refuse_next(self) -> None:
         if self._word in _REFUSED_WORDS:
-            hint = "a block can have SQL statements without a result, IF, EXCEPTION and RAISE"
+            hint = "a block can have variables, SQL statements, EXECUTE, IF, FOR, EXCEPTION and RAISE"
             raise unsupported(f"{self._word.upper()} in a DO block", hint=hint)
 
-    def _until(self, end: str) -> str:
-        """Read the text before the next `end` that is not in brackets."""
+    def _until(self, end: str) -> Tokens:
+        """Read the tokens before the next `end` that is not in brackets."""
         start = self._index
         while self._word and (self._word != end or self._tokens[self._index].depth):
             self._index += 1
         tokens = self._tokens[start : self._index]
         self._expect(end)
+        return tokens
+
+    def _source(self, tokens: Tokens) -> str:
+        """Return the text of the tokens, of which there must be some."""
         if not tokens:
-            raise SqlError("42601", f'syntax error at or near "{end}" of a DO block')
+            raise SqlError("42601", "syntax error in a DO block: a statement, an expression or a type is missing")
         return self._text[tokens[0].start : tokens[-1].end]
 
+    def _name(self, tokens: Tokens) -> str:
+        text = self._source(tokens)
+        if len(tokens) > 1 or not (text.startswith('"') or text.isidentifier()):
+            raise unsupported(f"{text[:63]} as a variable of a DO block")
+        return parse_name(text)[1]
+
+    def _declaration(self) -> Assign:
+        name, *rest = self._until(";") or [self._tokens[self._index - 1]]
+        end = _find(rest, ":", "=", "default")
+        if refused := [each.word for each in rest[:end] if each.word in _REFUSED_IN_DECLARATION]:
+            raise unsupported(f"{refused[0].upper()} in a declaration of a DO block")
+        value = self._value(rest[end:]) if rest[end:] else "NULL"
+        return Assign(self._name([name]), value, self._source(rest[:end]))
+
+    def _value(self, tokens: Tokens) -> str:
+        """Return the expression that follows `:=`, `=` or DEFAULT."""
+        return self._source(tokens[2 if [each.word for each in tokens[:2]] == [":", "="] else 1 :])
+
     def _block(self, depth: int) -> Block:
+        variables = []
+        while self._accept("declare"):
+            while self._word not in ("begin", "declare", ""):
+                variables.append(self._declaration())
+        self._expect("begin")
         body, handlers = self._body(depth), []
         if self._accept("exception"):
             while self._accept("when"):
@@ -113,7 +186,7 @@ class _BlockParser:
                 self._expect("then")
                 handlers.append((tuple(states), self._body(depth)))
         self._expect("end")
-        return Block(body, tuple(handlers))
+        return Block(tuple(variables), body, tuple(handlers))
 
     def _condition(self) -> str:
         if self._accept("sqlstate"):
@@ -135,21 +208,70 @@ class _BlockParser:
         steps: list[Any] = []
         while self._word and self._word not in _BODY_ENDS:
             self._refuse_next()
-            word = self._accept("begin", "if", "raise", "null")
-            if not word:
-                steps.append(self._until(";"))
+            if self._word in ("declare", "begin"):
+                steps.append(self._block(depth + 1))
+            elif word := self._accept("if", "for"):
+                steps.append((self._if if word == "if" else self._for)(depth + 1))
+            elif self._accept("return"):
+                steps.append(Return())
+            elif not self._accept("null"):
+                steps.append(self._raise() if self._accept("raise") else self._simple_step(self._until(";")))
                 continue
-            if word == "raise":
-                steps.append(self._raise())
-            elif word != "null":
-                steps.append(self._if(depth + 1) if word == "if" else self._block(depth + 1))
             self._expect(";")
         return tuple(steps)
 
+    def _simple_step(self, tokens: Tokens) -> Assign | Statement:
+        if tokens[1:] and tokens[1].word in (":", "="):
+            return Assign(self._name(tokens[:1]), self._value(tokens[1:]))
+        if tokens and tokens[0].word == "perform":
+            return Statement("perform", f"SELECT {self._source(tokens[1:])}")
+        return self._statement(tokens)
+
+    def _statement(self, tokens: Tokens) -> Statement:
+        """Take INTO and its variables out of a statement, and likewise the USING of EXECUTE."""
+        candidates = (
+            position
+            for position, (previous, each) in enumerate(pairwise(tokens), 1)
+            if each.word == "into" and not each.depth and previous.word not in ("insert", "merge")
+        )
+        start = next(candidates, len(tokens))
+        strict = [each.word for each in tokens[start + 1 : start + 2]] == ["strict"]
+        first = start + 1 + strict
+        end = first + 1
+        while end < len(tokens) and tokens[end].word in (",", "."):
+            end += 2
+        into = tuple(map(self._name, items(tokens[first:end]))) if tokens[first:end] else ()
+        before, after = (tokens[:start], tokens[end:]) if into else (tokens, [])
+        if not tokens or tokens[0].word != "execute":
+            return Statement(
+                "sql", " ".join([self._source(before), *map(self._source, filter(None, [after]))]), into, strict
+            )
+        rest = before[1:] + after
+        end = _find(rest, "using")
+        using = tuple(map(self._source, items(rest[end + 1 :]))) if rest[end + 1 :] else ()
+        return Statement("execute", self._source(rest[:end]), into, strict, using)
+
+    def _for(self, depth: int) -> For:
+        names, tokens = self._until("in"), self._until("loop")
+        targets, text = tuple(map(self._name, items(names) if names else [[]])), self._source(tokens)
+        dots = (each.start for each in tokens if each.word == "." and self._text[each.start - 1] == ".")
+        source: Statement | tuple[str, str]
+        if (split := next(dots, None)) is None:
+            source = self._statement(tokens)
+        elif tokens[0].word == "reverse" or _find(tokens, "by") < len(tokens) or len(targets) > 1:
+            raise unsupported("this form of FOR in a DO block", hint="loop over SELECT generate_series(…)")
+        else:
+            split -= tokens[0].start
+            source = text[: split - 1], text[split + 1 :]
+        body = self._body(depth)
+        self._expect("end")
+        self._expect("loop")
+        return For(targets, source, body)
+
     def _if(self, depth: int) -> If:
-        branches = [(self._until("then"), self._body(depth))]
+        branches = [(self._source(self._until("then")), self._body(depth))]
         while self._accept("elsif", "elseif"):
-            branches.append((self._until("then"), self._body(depth)))
+            branches.append((self._source(self._until("then")), self._body(depth)))
         if self._accept("else"):
             branches.append(("true", self._body(depth)))
         self._expect("end")
@@ -157,7 +279,38 @@ class _BlockParser:
         return If(tuple(branches))
 
     def _raise(self) -> Raise:
-        level, message = self._accept("notice", "warning", "exception") or "exception", self._string()
-        if self._word != ";" or "%" in message.replace("%%", ""):
-            raise unsupported("RAISE with arguments in a DO block")
-        return Raise(level, message.replace("%%", "%"))
+        level, parts = self._accept("notice", "warning", "exception") or "exception", [""]
+        for piece in re.split("(%%|%)", self._string()):
+            if piece == "%":
+                parts.append("")
+            else:
+                parts[-1] += piece.replace("%%", "%")
+        tokens = self._until(";")
+        if tokens and (tokens[0].word != "," or _find(tokens, "using") < len(tokens)):
+            raise unsupported("RAISE with options in a DO block")
+        arguments = tuple(map(self._source, items(tokens)[1:])) if tokens else ()
+        if len(arguments) != len(parts) - 1:
+            raise SqlError(
+                "42601", f"too {'few' if len(arguments) < len(parts) else 'many'} parameters specified for RAISE"
+            )
+        return Raise(level, tuple(parts), arguments)
+
+
+def _find(tokens: Tokens, *words: str) -> int:
+    """Return the position of the first of the words outside brackets, or the number of tokens."""
+    return next((at for at, each in enumerate(tokens) if each.word in words and not each.depth), len(tokens))
+
+
+def column_references(text: str) -> list[tuple[int, int, tuple[str, ...]]]:
+    """Return the start, the end and the parts of each name in a statement that could be a variable, in order."""
+    tree, found = [each["stmt"] for each in parse_tree(text)], []
+    require_no_parameters({"statements": tree}, "a DO block", -1)
+    translator, pending = Translator(text), list[Any](each for each in tree if each.keys() <= _TAKES_VARIABLES)
+    while pending:
+        node = pending.pop()
+        pending += node.values() if isinstance(node, dict) else node if isinstance(node, list) else ()
+        fields = node.get("ColumnRef", {}).get("fields") if isinstance(node, dict) else None
+        if fields and "String" in fields[-1]:
+            *_, last = islice(scan(text, start := translator.location(node)), 2 * len(fields) - 1)
+            found.append((start, last.end, strings(fields)))
+    return sorted(set(found))

@@ -19,6 +19,7 @@ from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, rea
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
+from argosy.txn.client.reads.pair import read_across_ranges
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.retries.hints import ContentionHints
@@ -131,14 +132,16 @@ class KvDatabase:
         return self.begin().get_versioned(key)
 
     def get_pair(self, first: bytes, second: bytes) -> Coro[tuple[bytes | None, ...] | None]:
-        """Read two keys at one timestamp with a single message.
+        """Read two keys at one timestamp in a single round trip. `first` should be one that rarely changes.
 
-        Returns None if the keys are in different ranges or the request fails. The caller then reads them in a
-        transaction.
+        Returns None if the keys have different leaders or the read fails. The caller then reads them in a transaction.
         """
         instruction = self.pair_read(first, second)
         if instruction is None:
-            return None
+            if self._nearest:
+                return None
+            prefix = self.keyspace.prefix
+            return (yield from read_across_ranges(self.router, prefix + first, prefix + second))
         reply = yield instruction
         values = self.values_from_reply(reply)
         descriptor = (

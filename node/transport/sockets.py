@@ -149,14 +149,17 @@ class Poller:
             self._woken = True
             os.write(self._wake_write_fd, b"!")
 
-    def watch(self, descriptor: int, events: int) -> None:
-        """Watch another component's descriptor for READ or WRITE events, or stop watching it if `events` is 0."""
+    def watch(self, descriptor: int, events: int, on_ready: Callable[[], None] | None = None) -> None:
+        """Watch another component's descriptor for READ or WRITE events, or stop watching it if `events` is 0.
+
+        A poll that finds it ready calls `on_ready`, which must not raise, or else sets `watched_ready`.
+        """
         if descriptor in self._watched:
             self._selector.unregister(descriptor)
             del self._watched[descriptor]
         if events:
             self._watched[descriptor] = events
-            self._selector.register(descriptor, events, self._on_watched)
+            self._selector.register(descriptor, events, on_ready or self._on_watched)
 
     def release_after_fork(self) -> None:
         """Close the sockets in a forked child without modifying the selector, which the parent shares.

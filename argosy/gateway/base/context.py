@@ -1,16 +1,17 @@
 """The state that the protocols of one gateway share."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import trio
 
 from argosy.gateway.base.config import GatewayConfig
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.transport.sockets import READ
 from argosy.runtime.aio.runner import TaskRunner
 from argosy.runtime.aio.trio import TrioHost
 from argosy.runtime.remote import ClusterConnection
@@ -18,18 +19,52 @@ from argosy.txn.client.connection.client import SEED_NODE
 from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
+BURST_SECONDS: Final = 0.002  # The tasks of other protocols are delayed by this long.
 
 
 class NodeConnection(ClusterConnection):
-    """A connection that dials its own node at a local address, and keeps trying for as long as the node is silent."""
+    """A connection that dials its own node at a local address, and keeps trying for as long as the node is silent.
+
+    It can also poll the sockets of the gateway's clients. Their input, the coroutines that it starts and the nodes'
+    replies then share one iteration, and need no pass of trio's scheduler, which costs as much as a simple statement.
+    """
 
     def __init__(self, config: GatewayConfig) -> None:
         super().__init__(config.node_address, config.tls_dir, cert_name="node")
         self._config = config
+        self._has_input = self._is_reading = False
         self.client.range_cache.update_addresses([(config.node, config.node_address)])
 
     def _dial(self, node: int, address: str, now: float) -> None:
         super()._dial(node, self._config.node_address if node in (SEED_NODE, self._config.node) else address, now)
+
+    def watch(self, descriptor: int, read: Callable[[], None]) -> None:
+        """Call `read`, which must not raise, whenever a socket is readable. Call `unwatch` before closing it."""
+
+        def on_ready() -> None:
+            self._has_input = self._is_reading = True
+            read()
+            self._is_reading = False
+
+        self.transport.watch(descriptor, READ, on_ready)
+
+    def unwatch(self, descriptor: int) -> None:
+        """Stop watching a socket, if it is watched."""
+        self.transport.watch(descriptor, 0)
+
+    def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
+        """Start a coroutine in the next step. Returns False during a poll, because that step is about to follow."""
+        return super().spawn(coroutine, done) and not self._is_reading
+
+    def run_once(self, timeout: float = 0.0) -> bool:
+        """Run one iteration. If a watched socket had input, go on for BURST_SECONDS, because more is likely to come."""
+        self._has_input = False
+        has_events = super().run_once(timeout)
+        if self._has_input:
+            end = self.clock.now() + BURST_SECONDS
+            while (seconds := end - self.clock.now()) > 0.0:
+                has_events = super().run_once(seconds)
+        return has_events
 
     @property
     def connect_failed(self) -> bool:
@@ -42,7 +77,7 @@ class Gateway:
     """A connection to the cluster with the node's certificate, and the node's log."""
 
     config: GatewayConfig
-    connection: ClusterConnection
+    connection: NodeConnection
     runner: TaskRunner
     log: Any
 

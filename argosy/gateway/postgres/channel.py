@@ -1,7 +1,7 @@
 """A client's socket, with optional TLS.
 
-Trio's streams pass through the scheduler in each call, and only a task can use them. Here a coroutine of the SQL engine
-writes its answer directly, so a request wakes its connection's task only once.
+Trio's streams pass through the scheduler in each call, and only a task can use them. Here callbacks read, and the SQL
+engine's coroutines write, so a request wakes no task.
 """
 
 import socket
@@ -42,20 +42,28 @@ class Channel:
             return None
         return client[0], client[1], server[0], server[1]
 
+    def fileno(self) -> int:
+        """Return the socket's descriptor."""
+        return self._socket.fileno()
+
     async def receive(self) -> bytes:
         """Return some input. Raises Disconnected."""
         while True:
             await trio.lowlevel.wait_readable(self._socket)
-            try:
-                data = self._socket.recv(READ_BYTES)
-            except BlockingIOError:
-                continue
-            except OSError as error:
-                raise Disconnected from error
-            if not data:
-                raise Disconnected
-            if self.tls is None or (data := self.decrypt(data)):
+            if data := self.receive_nowait():
                 return data
+
+    def receive_nowait(self) -> bytes:
+        """Return the input that has arrived, which may be none. Raises Disconnected."""
+        try:
+            data = self._socket.recv(READ_BYTES)
+        except BlockingIOError:
+            return b""
+        except OSError as error:
+            raise Disconnected from error
+        if not data:
+            raise Disconnected
+        return data if self.tls is None else self.decrypt(data)
 
     def decrypt(self, data: bytes) -> bytes:
         """Return the plaintext that these bytes complete, and answer the TLS handshake. Raises Disconnected."""

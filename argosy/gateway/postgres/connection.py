@@ -1,12 +1,11 @@
 """The driver of one logged-in client.
 
-The connection's task only reads. The backend runs as a coroutine on the gateway's connection to the cluster, and writes
-its answers itself. The task therefore notices a disconnection while a statement runs.
+The gateway's connection to the cluster polls the client's socket, and runs the backend as a coroutine, which writes its
+answers itself. Reading goes on while a statement runs, so a disconnection is noticed. The task only waits for the end.
 """
 
 import traceback
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field
 from math import inf
 from pathlib import Path
@@ -66,6 +65,8 @@ class Connection:
         self._timer, self._deadline = trio.CancelScope(), inf
         self._on_timeout: Callable[[], Any] | None = None
         self._counted_bytes = 0
+        self._disconnected = trio.Event()
+        self._is_paused = False  # Reading has stopped until the worker has caught up.
         self._rules: object = None  # the access rules that last admitted the client
 
     async def serve(self) -> None:
@@ -75,8 +76,7 @@ class Connection:
                 self._nursery = nursery
                 nursery.start_soon(self._run_timer)
                 self._channel.write(self._backend.greeting(self.key))
-                with suppress(Disconnected):
-                    await self._read()
+                await self._read()
                 await self._wait_for_worker(LINGER_SECONDS)
                 self._end()
             self._nursery = None
@@ -113,6 +113,10 @@ class Connection:
                 change = "access control was enabled" if self._client.user is None else "its user was removed"
                 self.terminate(SqlError("28000", f"terminating connection because {change}"))
 
+    def _fail(self, error: Exception) -> None:
+        self.log_internal_error(error)
+        self.terminate(SqlError("XX000", "terminating connection after an internal error"))
+
     def _end(self) -> None:
         self._backend.is_closed = True
         if self._nursery is not None:
@@ -121,30 +125,51 @@ class Connection:
     # -- Input -------------------------------------------------------------------------------------------------------
 
     async def _read(self) -> None:
-        shared, queue, data = self._shared, self._backend.input, self._client.unread
+        """Take input until the client disconnects."""
         self._start_idle_timer()
-        while True:
-            queue.feed(data, shared.input_bytes < INPUT_BYTES_MAX)
-            self._count_input()
-            self.check_access()
-            self._start_worker()
-            while queue.messages and queue.size > READ_AHEAD_BYTES:
-                await self._wait_for_progress()
-            data = await self._channel.receive()
+        try:
+            self._resume_reading()
+            self._feed(self._client.unread)
+            await self._disconnected.wait()
+        finally:
+            self._stop_reading()
+
+    def _resume_reading(self) -> None:
+        self._is_paused = False
+        self._shared.gateway.connection.watch(self._channel.fileno(), self._on_readable)
+
+    def _stop_reading(self, pause: bool = False) -> None:
+        self._is_paused = pause
+        self._shared.gateway.connection.unwatch(self._channel.fileno())
+
+    def _on_readable(self) -> None:
+        try:
+            self._feed(self._channel.receive_nowait())
+        except Exception as error:
+            self._stop_reading()
+            self._disconnected.set()
+            if not isinstance(error, Disconnected):
+                self._fail(error)
+
+    def _feed(self, data: bytes) -> None:
+        queue = self._backend.input
+        queue.feed(data, self._shared.input_bytes < INPUT_BYTES_MAX)
+        self._count_input()
+        self.check_access()
+        self._start_worker()
+        if self._counted_bytes > READ_AHEAD_BYTES and queue.messages:
+            self._stop_reading(pause=True)
 
     def _count_input(self) -> None:
         size = self._backend.input.size
         self._shared.input_bytes += size - self._counted_bytes
         self._counted_bytes = size
 
-    async def _wait_for_progress(self) -> None:
-        self._progress = trio.Event()
-        await self._progress.wait()
-
     async def _wait_for_worker(self, seconds: float) -> None:
         with trio.move_on_after(seconds):
             while self._worker is not None:
-                await self._wait_for_progress()
+                self._progress = trio.Event()
+                await self._progress.wait()
 
     # -- The worker --------------------------------------------------------------------------------------------------
 
@@ -171,12 +196,13 @@ class Connection:
             yield from self._backend.process()
             self._start_idle_timer()
         except Exception as error:
-            self.log_internal_error(error)
-            self.terminate(SqlError("XX000", "terminating connection after an internal error"))
+            self._fail(error)
         self._worker = None
         self._count_input()
         if self._backend.is_closed:
             self._end()
+        elif self._is_paused:
+            self._resume_reading()
         if self._progress is not None:
             self._progress.set()
 

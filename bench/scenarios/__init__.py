@@ -4,6 +4,7 @@
 - `ycsb`: the YCSB workloads A to F.
 - `bank`: transactions over two ranges, optionally compared with etcd.
 - `coordination`: watches, compare-and-set, locks, leases and the etcd gateway, optionally compared with etcd.
+- `pgbench`: PostgreSQL's benchmark, compared with PostgreSQL.
 - `contention`: many clients that increment one counter.
 - `bulk`: bulk loading, scans and repair, optionally compared with another release.
 - `metrics`: the cost of scraping every node's metrics.

@@ -17,6 +17,7 @@ SECTION_MODULES = {
     "bank": "key_value",
     "coordination": "key_value",
     "etcd": "key_value",
+    "pgbench": "postgres",
     "ycsb": "key_value",
     "events": "resilience",
     "embedded": "embedded",

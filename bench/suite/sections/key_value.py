@@ -51,9 +51,9 @@ def _run_etcd_api(seed: int, progress: ProgressFn) -> RowBatches:
     yield from etcd_api.run(params, available_baseline(), progress)
 
 
-def _run_ycsb(seed: int, progress: ProgressFn) -> RowBatches:
+def _run_ycsb(seconds: float, seed: int, progress: ProgressFn) -> RowBatches:
     yield from single_row_batches(
-        ycsb.run(ycsb.YcsbParams(tuple("ABCDEF"), seconds=RUN_SECONDS, runs=RUNS, seed=seed), progress)
+        ycsb.run(ycsb.YcsbParams(tuple("ABCDEF"), seconds=seconds, runs=RUNS, seed=seed), progress)
     )
 
 
@@ -155,9 +155,10 @@ SECTIONS = (
             "All records are read back at the end. A scan in E returns 50 records on average.",
         ),
         ID_COLUMNS | {"mix": "mix"} | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
-        60.0,
-        _run_ycsb,
+        40.0,
+        partial(_run_ycsb, RUN_SECONDS / 2),
         "ycsb",
+        full_run=partial(_run_ycsb, RUN_SECONDS),
     ),
     Section(
         "idle",

@@ -29,6 +29,8 @@ SQLSTATE_NAMES = {
     "2201E": "invalid argument for logarithm",
     "2201F": "invalid argument for power",
     "2201G": "invalid argument for width_bucket",
+    "2201W": "invalid row count in limit clause",
+    "2201X": "invalid row count in result offset clause",
     "22021": "invalid byte sequence",
     "22023": "invalid parameter value",
     "22025": "invalid escape sequence",

@@ -398,7 +398,7 @@ def _compile_like(like: str, escape: str, ignore_case: bool) -> re.Pattern[str]:
         if escape and char == escape:
             char = next(chars, "")
             if not char:
-                raise SqlError("22P02", "LIKE pattern cannot end with the escape character")
+                raise SqlError("22P02", "LIKE pattern cannot end with the escape character").for_postgres(state="22025")
             pieces[-1] += re.escape(char)
         elif char == "%":
             pieces.append("")

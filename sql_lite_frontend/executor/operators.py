@@ -207,7 +207,8 @@ def compile_row_count(expression: Expression | None, clause: str) -> Callable[[S
     def number(params: Sequence[Any]) -> int | None:
         value: int | None = function(params)
         if value is not None and value < 0:
-            raise SqlError("22023", f"{clause} cannot be negative (got {value})")
+            error = SqlError("22023", f"{clause} cannot be negative (got {value})")
+            raise error.for_postgres(state="2201W" if clause == "LIMIT" else "2201X")
         return value
 
     return number

@@ -35,7 +35,8 @@ Overloads = dict[str, list[Signature]]
 def check_length(count: int) -> None:
     """Raise 22003 if a text of `count` characters would be too long."""
     if count > TEXT_CHARS_MAX:
-        raise SqlError("22003", f"function result exceeds the limit of {TEXT_CHARS_MAX} characters")
+        message = f"function result exceeds the limit of {TEXT_CHARS_MAX} characters"
+        raise SqlError("22003", message).for_postgres(state="54000")
 
 
 def check_text_length(text: str) -> str:

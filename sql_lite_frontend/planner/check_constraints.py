@@ -7,6 +7,7 @@ on columns that it changes. A NULL result is not a violation.
 
 from collections.abc import Callable, Container
 from dataclasses import replace
+from datetime import UTC, tzinfo
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
@@ -19,6 +20,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression
+from argosy.sql.planner.stored.moments import with_offsets
 from argosy.sql.storage.catalog import Check, Table
 from argosy.sql.storage.index_entries import format_key, tuple_getter
 
@@ -31,9 +33,10 @@ def _bind_check(table: Table, fields: tuple[Field, ...], condition: Any) -> Expr
     return Binder(scope, (), {}, no_hook).bind_condition(condition)
 
 
-def add_check(table: Table, definition: ast.CheckDef) -> Table:
+def add_check(table: Table, definition: ast.CheckDef, zone: tzinfo = UTC) -> Table:
     """Return `table` with the constraint added, naming it if necessary. Raises 42703, 42804, 42710 and others."""
-    used = nodes.referenced_fields(_bind_check(table, table_fields(table, table.name), definition.condition))
+    condition = _bind_check(table, table_fields(table, table.name), definition.condition)
+    used = nodes.referenced_fields(condition)
     positions = [each.position for each in used] if len(used) == 1 else []
     existing_names = [*(each.name for each in table.checks), *(each.name for each in table.indexes)]
     name, count = definition.name, 0
@@ -42,7 +45,7 @@ def add_check(table: Table, definition: ast.CheckDef) -> Table:
             raise SqlError("42710", f"constraint {name} already exists on table {table.name}", definition.location)
         name = table.constraint_name(positions, "check", count)
         count += 1
-    return replace(table, checks=(*table.checks, Check(name, definition.text)))
+    return replace(table, checks=(*table.checks, Check(name, with_offsets(definition.text, condition, zone))))
 
 
 def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.CheckConstraints | None:

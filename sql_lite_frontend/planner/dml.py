@@ -84,7 +84,8 @@ class DmlPlanner:
             position = column_position(scan.table, name)
             column = scan.table.columns[position]
             if position in assigned:
-                raise SqlError("42701", f"column {name.name} is assigned more than once", name.location)
+                message = f"column {name.name} is assigned more than once"
+                raise SqlError("42701", message, name.location).for_postgres(state="42601")
             if isinstance(node, ast.Default):
                 assigned[position] = scan.fields[position] if column.generated else bind_default(column, self._context)
             elif column.generated or column.identity == "always":

@@ -1,10 +1,11 @@
 """The limits of declared types (sql_lite_frontend/base/declared.py), enforced with PostgreSQL's rules and errors."""
 
 from collections.abc import Callable
+from datetime import datetime, timedelta
 from functools import lru_cache, partial
 from typing import Any
 
-from argosy.sql.base.declared import make_fit, split_declared
+from argosy.sql.base.declared import FRACTION_PLACES_MAX, make_fit, split_declared
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.numbers import INTEGER_BITS
 
@@ -33,7 +34,19 @@ def postgres_fit(declared: str, explicit: bool = False) -> Callable[[Any], Any]:
         return partial(_fit_text, name, size)
     if name in ("SMALLINT", "INT4"):
         return RANGE_CHECKS["int2" if name == "SMALLINT" else "int4"]
+    if name in ("TIMESTAMP", "TIMESTAMPTZ") and size is not None:
+        return partial(_fit_timestamp, 10 ** (FRACTION_PLACES_MAX - size))
     return make_fit(declared, None)
+
+
+def _fit_timestamp(unit: int, value: datetime) -> datetime:
+    """Round to `unit` microseconds. A tie goes away from the year 2000, from which PostgreSQL counts."""
+    excess = value.microsecond % unit
+    rounds_up = 2 * excess > unit or (2 * excess == unit and value.year >= 2000)
+    try:
+        return value + timedelta(microseconds=unit * rounds_up - excess)
+    except OverflowError:
+        raise SqlError("22008", "timestamp out of range") from None
 
 
 def _fit_text(name: str, length: int, text: str) -> str:

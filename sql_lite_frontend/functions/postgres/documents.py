@@ -41,14 +41,21 @@ def json_encoder(info: Any, zone: tzinfo = UTC) -> Callable[[Any], str]:
     return write if is_bare else lambda value: check_text_length(quote(write(value)))
 
 
+def _part(kind: Type, text: str, path: Sequence[Any], as_text: bool) -> str | None:
+    part = json_values.part_at(kind, text, path, as_text)
+    if as_text and part and "\0" in part:
+        raise SqlError("22P05", "unsupported Unicode escape sequence", hint="\\u0000 cannot be converted to text")
+    return part
+
+
 def _at_path(kind: Type, as_text: bool, text: str, *keys: str | None) -> str | None:
     path = [TextStep(each) for each in keys if each is not None]
-    return json_values.part_at(kind, text, path, as_text) if len(path) == len(keys) else None
+    return _part(kind, text, path, as_text) if len(path) == len(keys) else None
 
 
 def _at_step(kind: Type, as_text: bool, text: str, step: str | int) -> str | None:
     is_scalar = kind is Type.JSONB and isinstance(step, int) and text[0] not in "[{"  # It acts as an array of one.
-    return json_values.part_at(kind, f"[{text}]" if is_scalar else text, (step,), as_text)
+    return _part(kind, f"[{text}]" if is_scalar else text, (step,), as_text)
 
 
 def _at_array(kind: Type, as_text: bool, text: str, keys: Array) -> str | None:
@@ -62,14 +69,20 @@ def _container(text: str, action: str) -> Any:
     return document
 
 
+def _path(keys: Array) -> Sequence[str | None]:
+    if len(keys.shape) > 1:
+        raise SqlError("2202E", "wrong number of array subscripts")
+    return keys.items
+
+
 def _locate(document: Any, keys: Sequence[str | None]) -> tuple[Any, Any]:
     """Return the container that a path leads into and the slot in it, which is MISSING if the path leads nowhere."""
     parent, key = None, MISSING
     for position, step in enumerate(keys, 1):
-        if step is None:
-            raise SqlError("22004", f"path element at position {position} is null")
         if position > 1 and not json_paths.has_slot(parent, key):
             return None, MISSING
+        if step is None:
+            raise SqlError("22004", f"path element at position {position} is null")
         parent = document if parent is None else parent[key]
         key = json_paths.slot(parent, TextStep(step))
         if key is MISSING and isinstance(parent, list):
@@ -78,8 +91,8 @@ def _locate(document: Any, keys: Sequence[str | None]) -> tuple[Any, Any]:
 
 
 def _set(text: str, keys: Array, value: str, create: bool = True) -> str:
-    document = _container(text, "set path in")
-    parent, key = _locate(document, keys.items)
+    path, document = _path(keys), _container(text, "set path in")
+    parent, key = _locate(document, path if document or create else ())
     if json_paths.has_slot(parent, key) or (create and key is not MISSING and isinstance(parent, dict)):
         parent[key] = load(value)
     elif create and key is not MISSING:
@@ -88,8 +101,8 @@ def _set(text: str, keys: Array, value: str, create: bool = True) -> str:
 
 
 def _insert(text: str, keys: Array, value: str, after: bool = False) -> str:
-    document = _container(text, "set path in")
-    parent, key = _locate(document, keys.items)
+    path, document = _path(keys), _container(text, "set path in")
+    parent, key = _locate(document, path)
     if key is not MISSING and isinstance(parent, list):
         parent.insert(max(key + after, 0), load(value))
     elif key is not MISSING:
@@ -100,11 +113,31 @@ def _insert(text: str, keys: Array, value: str, after: bool = False) -> str:
 
 
 def _delete_path(text: str, keys: Array) -> str:
-    document = _container(text, "delete path in")
-    parent, key = _locate(document, keys.items)
+    path, document = _path(keys), _container(text, "delete path in")
+    parent, key = _locate(document, path if document else ())
     if json_paths.has_slot(parent, key):
         del parent[key]
     return json_values.canonical(document)
+
+
+def _set_lax(text: Any, keys: Any, value: Any, create: Any = True, treatment: Any = "use_json_null") -> str | None:
+    if text is None or keys is None or create is None:
+        return None
+    if treatment is not None and (value is not None or treatment == "use_json_null"):
+        return _set(text, keys, value or json_text.NULL, create)
+    if treatment in ("delete_key", "return_target"):
+        return _delete_path(text, keys) if treatment == "delete_key" else str(text)
+    if treatment == "raise_exception":
+        raise SqlError("22004", "JSON value must not be null")
+    raise SqlError("22023", "null_value_treatment must be delete_key, return_target, use_json_null or raise_exception")
+
+
+def _is_json(text: str, shape: str) -> bool:
+    try:
+        value = load(text)
+    except SqlError:
+        return False
+    return shape in ("any", "object" if isinstance(value, dict) else "array" if isinstance(value, list) else "scalar")
 
 
 def _delete_keys(text: str, *keys: str | None) -> str:
@@ -181,9 +214,12 @@ define("jsonb_exists_any ?|", "jsonb text[]", "bool", partial(_has_keys, any))
 define("jsonb_exists_all ?&", "jsonb text[]", "bool", partial(_has_keys, all))
 define("||", "jsonb jsonb", "jsonb", json_values.concatenate)
 define("-", "jsonb text", "jsonb", _delete_keys)
-define("-", "jsonb text[]", "jsonb", lambda text, keys: _delete_keys(text, *keys.items))
+define("-", "jsonb text[]", "jsonb", lambda text, keys: _delete_keys(text, *_path(keys)))
 define("-", "jsonb int4", "jsonb", _delete_index)
 define("#-", "jsonb text[]", "jsonb", _delete_path)
 define("jsonb_set", "jsonb text[] jsonb bool?", "jsonb", _set)
 define("jsonb_insert", "jsonb text[] jsonb bool?", "jsonb", _insert)
 define("jsonb_pretty", "jsonb", "text", lambda text: _pretty(load(text)))
+define("jsonb_set_lax", "jsonb text[] jsonb bool? text?", "jsonb", _set_lax, nullable=True, strict=False)
+for _kind in ("text", "json", "jsonb"):
+    define("is_json", f"{_kind} text", "bool", _is_json)

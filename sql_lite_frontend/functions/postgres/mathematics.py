@@ -147,6 +147,13 @@ def _quotient(left: Decimal, right: Decimal) -> Decimal:
     return normalize_numeric(_EXACT.divide_int(left, right))
 
 
+def _on_digits(function: Callable[[int, int], int], left: Decimal, right: Decimal) -> Decimal:
+    """Apply `gcd` or `lcm` to two numbers, as integers in units of their last decimal place."""
+    places = max(scale_of(left), scale_of(right))
+    result = function(int(_EXACT.scaleb(left, places)), int(_EXACT.scaleb(right, places)))
+    return normalize_numeric(_EXACT.scaleb(result, -places))
+
+
 def _trim_scale(value: Decimal) -> Decimal:
     return normalize_numeric(value.normalize(DECIMAL_CONTEXT))
 
@@ -244,6 +251,8 @@ define("atan2", "float8 float8", "float8", _float_function(math.atan2))
 define("cot", "float8", "float8", lambda value: _float_function(_cotangent)(value) if value else _cotangent(value))
 define("pi", "", "float8", lambda: math.pi)
 define("div", "numeric numeric", "numeric", _quotient)
+define("gcd", "numeric numeric", "numeric", partial(_on_digits, math.gcd))
+define("lcm", "numeric numeric", "numeric", partial(_on_digits, math.lcm))
 define("factorial", "int8", "numeric", _factorial)
 define("scale", "numeric", "int4", scale_of)
 define("min_scale", "numeric", "int4", lambda value: scale_of(_trim_scale(value)))

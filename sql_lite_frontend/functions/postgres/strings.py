@@ -123,6 +123,22 @@ def _set_byte(data: bytes, index: int, value: int) -> bytes:
     return data[: _check_index(index, len(data))] + bytes((value & 0xFF,)) + data[index + 1 :]
 
 
+def _set_bit(data: bytes, index: int, bit: int) -> bytes:
+    position, offset = divmod(_check_index(index, 8 * len(data)), 8)
+    if bit not in (0, 1):
+        raise SqlError("22023", "new bit must be 0 or 1")
+    return _set_byte(data, position, data[position] & ~(1 << offset) | bit << offset)
+
+
+_chr = restated("54000", shared("chr", "int4"))
+
+
+def _character(code: int) -> Any:
+    if code < 0:
+        raise SqlError("22023", "character number must be positive")
+    return _chr(code)
+
+
 def _normalize(text: str, form: Any = "NFC") -> str:
     if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
         raise SqlError("22023", f"invalid normalization form: {form[:40]}")
@@ -170,12 +186,14 @@ share("split_part", "text text int4", "text")
 share("repeat", "text int4", "text", "54000")
 share("starts_with ^@", "text text", "bool")
 share("ascii", "text", "int4")
-share("chr", "int4", "text", "54000")
+define("chr", "int4", "text", _character)
 share("unistr", "text", "text", "42601")
 share("to_hex", "int8", "text")
 define("to_hex", "int4", "text", lambda value: f"{value % (1 << 32):x}", label="to_hex32")
 define("to_bin", "int4", "text", lambda value: f"{value % (1 << 32):b}", label="to_bin32")
 define("to_bin", "int8", "text", lambda value: f"{value % (1 << 64):b}")
+define("to_oct", "int4", "text", lambda value: f"{value % (1 << 32):o}", label="to_oct32")
+define("to_oct", "int8", "text", lambda value: f"{value % (1 << 64):o}")
 define("||", "text text", "text", scalar.CONCAT[scalar.TEXT])
 define("||", "bytea bytea", "bytea", _concatenate_bytes)
 define("like", "text text", "bool", like)
@@ -192,6 +210,8 @@ define("convert_from", "bytea name", "text", partial(_recode, bytes.decode))
 define("get_byte", "bytea int4", "int4", lambda data, index: data[_check_index(index, len(data))])
 define("get_bit", "bytea int8", "int4", lambda data, at: data[_check_index(at, 8 * len(data)) // 8] >> at % 8 & 1)
 define("set_byte", "bytea int4 int4", "bytea", _set_byte)
+define("set_bit", "bytea int8 int4", "bytea", _set_bit)
+define("bit_count", "bytea", "int8", lambda data: int.from_bytes(data).bit_count())
 define("normalize", "text text?", "text", _normalize)
 define("is_normalized", "text text?", "bool", lambda text, *form: _normalize(text, *form) == text)
 define("host", "inet", "text", lambda address: address.partition("/")[0])

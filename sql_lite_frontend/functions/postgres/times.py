@@ -10,10 +10,11 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import MONTH_DAYS, SECOND_MICROS, Interval
 from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, read_interval, to_local
-from argosy.sql.functions.library import times
+from argosy.sql.functions.library import templates, times
 from argosy.sql.functions.postgres.arithmetic import division_by_zero
 from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.postgres.shared import restated, share, shared
+from argosy.sql.functions.postgres.templates import roman
 
 OVERFLOW = "22008"
 DAY_SECONDS = 86_400
@@ -30,8 +31,22 @@ _OPERATORS = (
 _add = restated(OVERFLOW, shared("+", "timestamp interval", times.OPERATORS))
 _age = shared("age", "timestamp timestamp")
 _make_timestamp = restated(OVERFLOW, shared("make_timestamp", "int4 int4 int4 int4 int4 float8"))
-_read_template = restated("22007", shared("to_timestamp", "text text"))
-_write_template = shared("to_char", "timestamp text")
+# The patterns for writing that only this dialect has. The other one prints their letters.
+_PATTERNS = templates.Patterns(
+    templates.NUMBERS
+    | {"I" + "Y" * n: (n + 1, partial(lambda unit, dt: dt.isocalendar().year % unit, 10 ** (n + 1))) for n in range(3)}
+    | {
+        "IDDD": (3, lambda dt: 7 * dt.isocalendar().week - 7 + dt.isoweekday()),
+        "SSSSS": templates.NUMBERS["SSSS"],
+    },
+    templates.WORDS
+    | dict.fromkeys(("AD", "BC"), lambda _: "AD")
+    | dict.fromkeys(("A.D.", "B.C."), lambda _: "A.D.")
+    | dict.fromkeys(("A.M.", "P.M."), lambda dt: "A.M." if dt.hour < 12 else "P.M.")
+    | {"RM": lambda dt: roman(dt.month).ljust(4), "Y,YYY": lambda dt: f"{dt.year:05,}", "FX": lambda _: ""},
+    prefixes="FM|fm|TM|tm",
+)
+_write_template = _PATTERNS.format
 
 
 def _add_in(zone: tzinfo, value: datetime, amount: Interval) -> Any:
@@ -103,10 +118,16 @@ def _to_char(zone: tzinfo, value: datetime, template: str) -> Any:
     return _write_template(value.astimezone(zone), template)
 
 
-def _number_to_char(value: Any, template: str) -> Any:
-    if not math.isfinite(value):
-        raise SqlError("0A000", "to_char does not support NaN and Infinity")
-    return shared("to_char", "numeric text")(value, template)
+def _read_template(text: str, template: str) -> datetime:
+    try:
+        return templates.read_time(text, template)
+    except SqlError as error:
+        raise error.for_postgres(state="22007") if error.postgres_wording[0] == "22P02" else error from None
+
+
+def _to_timestamp(zone: tzinfo, text: str, template: str) -> datetime:
+    value = _read_template(text, template)
+    return from_local(value.tzinfo or zone, value.replace(tzinfo=None))
 
 
 def _make_timestamptz(zone: tzinfo, *fields: Any) -> datetime:
@@ -130,8 +151,6 @@ def _define_families() -> None:
         define("overlaps", " ".join((kind,) * 4), "bool", _overlaps, nullable=True, strict=False)
     for kind in ("date", "timestamp", "timestamptz", "interval"):
         define("isfinite", kind, "bool", lambda _: True)
-    for kind in ("int4", "int8", "numeric", "float4", "float8"):
-        define("to_char", f"{kind} text", "text", _number_to_char)
     for name in ("justify_days", "justify_hours", "justify_interval"):
         share(name, "interval", "interval", OVERFLOW)
     for name, fields, result in (
@@ -178,11 +197,5 @@ define("make_timestamptz", "int4 int4 int4 int4 int4 float8 text?", "timestamptz
 define("to_char", "timestamp text", "text", _write_template)
 define("to_char", "timestamptz text", "text", _to_char, context="zone")
 share("to_char", "interval text", "text", "22007")
-share("to_date", "text text", "date", "22007")
-define(
-    "to_timestamp",
-    "text text",
-    "timestamptz",
-    lambda zone, text, template: from_local(zone, _read_template(text, template).replace(tzinfo=None)),
-    context="zone",
-)
+define("to_date", "text text", "date", lambda text, template: _read_template(text, template).date())
+define("to_timestamp", "text text", "timestamptz", _to_timestamp, context="zone")

@@ -21,12 +21,12 @@ SCHEMAS = ("public", "pg_catalog", "information_schema")
 SYNTAX_NAMES = {
     "CurrentOfExpr": "WHERE CURRENT OF",
     "JsonFuncExpr": "JSON_EXISTS, JSON_QUERY or JSON_VALUE",
-    "JsonIsPredicate": "IS JSON",
     "RangeTableFunc": "XMLTABLE",
     "RangeTableSample": "TABLESAMPLE",
     "RowExpr": "a row value outside a comparison",
     "XmlExpr": "XML",
     "coldeflist": "a column definition list",
+    "unique_keys": "WITH UNIQUE KEYS",
     "func_variadic": "VARIADIC",
     "indirection": "a subscript or a field name",
     "intoClause": "INTO",

@@ -16,7 +16,7 @@ from argosy.sql.parser import ast
 # Internal operator names of `ast.Call`, which users must not be able to call as functions.
 OPERATOR_NAMES = (
     "neg", "is_null", "is_true", "is_false", "distinct_from", "like", "ilike", "glob_match", "similar_to", "pair",
-    "json_element", "json_member",
+    "json_element", "json_member", "is_json", "row_key",
 )  # fmt: skip
 # Collations that order text by code point, as Argosy always does.
 BINARY_COLLATIONS = ("binary", "c", "posix", "default", "ucs_basic", "pg_c_utf8", "c.utf8", "c.utf-8")

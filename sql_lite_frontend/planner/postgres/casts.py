@@ -6,6 +6,7 @@ from datetime import UTC, timedelta
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.declared import padded_length
 from argosy.sql.base.enums import type_label
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres import dates
@@ -23,7 +24,7 @@ from argosy.sql.functions.postgres.conversions import (
     over_elements,
 )
 from argosy.sql.planner.binding.clock import transaction_time
-from argosy.sql.planner.binding.coercion import strict, to_client_type
+from argosy.sql.planner.binding.coercion import strict, to_client_type, to_result
 from argosy.sql.planner.binding.site import Site, UntypedParameter
 from argosy.sql.planner.postgres.registry import CAST_RULES
 
@@ -137,7 +138,8 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     elif (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
         raise _cast_error(pg_type_of(value), kind, mode, site)
     else:
-        value = _convert(value, conversion, kind.info, site)
+        reads_spaces = padded_length(value.declared) and kind.type in (Type.BLOB, Type.JSON)
+        value = _convert(to_result(value) if reads_spaces else value, conversion, kind.info, site)
     if value.declared == target.declared:
         return value
     fit = postgres_fit(target.declared, mode is Mode.EXPLICIT)

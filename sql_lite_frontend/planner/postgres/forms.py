@@ -7,20 +7,34 @@ from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.declared import FRACTION_PLACES_MAX, padded_length
+from argosy.sql.base.enums import is_reference
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_encoder
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.system.named_oid import named_oid
 from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
-from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.expression.compiler import compile_projection
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.library import json_values, text
 from argosy.sql.functions.postgres import documents, strings
+from argosy.sql.parser import ast
+from argosy.sql.parser.stored import parse_postgres_source
 from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, transaction_time
 from argosy.sql.planner.binding.coercion import strict
 from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call
-from argosy.sql.planner.postgres.casts import TEXT, coerce, implicit, is_untyped, resolve_unknown, type_of
+from argosy.sql.planner.postgres.casts import (
+    TEXT,
+    coerce,
+    coerce_to_declared,
+    implicit,
+    is_untyped,
+    resolve_unknown,
+    type_of,
+)
 from argosy.sql.planner.postgres.operators import padded
+from argosy.sql.planner.postgres.ordering import in_sort_order
 from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, form
+from argosy.sql.storage.key_encoding import encode_tuple
 
 
 def _written(name: str, encoder: Callable[..., Any], result: Type, value: Expression, site: Site) -> Expression:
@@ -94,6 +108,37 @@ def _pair(args: Arguments, site: Site) -> Expression:
     """Bind the input of an aggregate of a value and a number."""
     value, number = resolve_unknown(args[0]), implicit(args[1], named_type("float8"), site)
     return replace(strict("pair", (value, number), value.type, lambda *both: both), declared=value.declared)
+
+
+@form("row_key")
+def _row_key(args: Arguments, _: Site) -> Expression:
+    """Bind the row in `count(DISTINCT (a, b))`, as bytes that are equal for equal rows."""
+    values = tuple(in_sort_order(resolve_unknown(each)) for each in args)
+    return Operation("row_key", values, Type.BLOB, False, lambda *row: encode_tuple(row), strict=False)
+
+
+@form("pg_input_is_valid")
+def _input_is_valid(args: Arguments, site: Site) -> Expression | None:
+    if len(args) != 2 or not all(map(_is_text, args)):
+        return None
+    if not isinstance(args[1], Constant) or args[1].value is None:
+        raise SqlError("0A000", "pg_input_is_valid needs its type as a literal", site.location)
+    cast = parse_postgres_source(f"NULL::{args[1].value}", is_query=False)
+    if not isinstance(cast, ast.Cast) or not isinstance(cast.argument, ast.Constant):
+        raise SqlError("42601", f'invalid type name "{args[1].value[:80]}"', site.location)
+    if is_reference(cast.declared):
+        raise SqlError("0A000", "pg_input_is_valid supports only built-in types", site.location)
+    field = Field("text", Type.UNKNOWN, False)
+    read = compile_projection((coerce_to_declared(field, cast, Mode.ASSIGNMENT, Site(site.name)),), (field,))
+
+    def is_valid(value: str, _: str) -> bool:
+        try:
+            return bool(read([(value,)], ()))
+        except SqlError:
+            return False
+
+    values = tuple(implicit(each, named_type("text"), site) for each in args)
+    return strict(site.name, values, Type.BOOLEAN, is_valid)
 
 
 # -- JSON ----------------------------------------------------------------------------------------------------------

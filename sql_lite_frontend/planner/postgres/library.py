@@ -2,7 +2,17 @@
 
 from argosy.sql.base.enums import is_reference
 from argosy.sql.expression.nodes import Expression
-from argosy.sql.functions.postgres import documents, expressions, extensions, fields, mathematics, strings, times
+from argosy.sql.functions.postgres import (
+    documents,
+    expressions,
+    extensions,
+    fields,
+    hashing,
+    mathematics,
+    strings,
+    templates,
+    times,
+)
 from argosy.sql.parser import ast
 from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import calls as array_calls
@@ -27,6 +37,7 @@ __all__ = [
     "bind_aggregate",
     "bind_call",
     "bind_cast",
+    "bind_postgres_call",
     "coerce_to_declared",
     "comparable",
     "in_sort_order",
@@ -46,7 +57,9 @@ LIBRARIES = (
     documents,
     expressions,
     fields,
+    hashing,
     mathematics,
+    templates,
     strings,
     times,
     forms,

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
+from itertools import compress
 from typing import Any
 
 from argosy.sql.base.declared import padded_length
@@ -43,7 +44,8 @@ def _comparison_type(left: Expression, right: Expression, site: Site) -> PgType 
     """Return the type in which two values compare, or None if they compare as they are. Raises 42883."""
     kinds = {type_of(left), type_of(right)}
     if left.type in NUMBER_TYPES and right.type in NUMBER_TYPES:
-        return _FLOAT8 if {left.type, right.type} == {Type.NUMERIC, Type.REAL} else None
+        is_rounded = any(each.name in ("int8", "numeric") for each in kinds)  # A float holds the others exactly.
+        return _FLOAT8 if is_rounded and Type.REAL in (left.type, right.type) else None
     if all(each.category in "SZ" for each in kinds):
         return _BPCHAR if {each.name for each in kinds} == {"bpchar", "varchar"} else None
     if {left.type, right.type} == {Type.TIME, Type.INTERVAL}:
@@ -106,8 +108,25 @@ def _distinct_from(args: Arguments, site: Site) -> Expression:
     return _compare("distinct_from", *comparable(args[0], args[1], site))
 
 
+def _with_common_items(args: Arguments, site: Site) -> Arguments:
+    """Convert the items of IN that use no column to their common type with the operand, if there are several.
+
+    That changes a result only for `real` and strings: `x IN (0.1, 0.2)` finds a `real` that `x = 0.1` does not.
+    """
+    if args[0].type not in (Type.REAL, Type.TEXT):
+        return args
+    fixed = [not nodes.referenced_fields(each) for each in args[1:]]
+    with suppress(SqlError):
+        if sum(fixed) > 1:
+            kind = common_type((args[0], *compress(args[1:], fixed)), site).info
+            pairs = zip(args[1:], fixed, strict=True)
+            return args[0], *(coerce(each, kind, Mode.IMPLICIT, site) if is_fixed else each for each, is_fixed in pairs)
+    return args
+
+
 @form("in")
 def _in(args: Arguments, site: Site) -> Expression:
+    args = _with_common_items(args, site)
     if any(map(is_untyped, args)) and not all(map(is_untyped, args[1:])):
         with suppress(SqlError):  # Without a common type, each comparison decides for itself.
             kind = common_type(args, site)
@@ -159,7 +178,7 @@ def _nullif(args: Arguments, site: Site) -> Expression | None:
         return None
     first, second = _beside(args[0], args[1], site), args[1]
     kinds = type_of(first), type_of(second)
-    if kinds[0].name == "varchar":
+    if kinds[0].name == "varchar" or kinds == (_BPCHAR, _TEXT):
         first = coerce(first, (_BPCHAR if kinds[1] is _BPCHAR else _TEXT).info, Mode.IMPLICIT, site)
     elif first.type in NUMBER_TYPES and second.type in NUMBER_TYPES[NUMBER_TYPES.index(first.type) + 1 :]:
         first = coerce(first, (_FLOAT8 if second.type is Type.REAL else kinds[1]).info, Mode.IMPLICIT, site)

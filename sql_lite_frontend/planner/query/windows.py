@@ -16,6 +16,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope, assignment_cast, bind_call, cast, unify_types
 from argosy.sql.planner.binding.coercion import coerce_operands, sort_value, unknown_as_text
+from argosy.sql.planner.binding.site import postgres_rules
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
@@ -143,6 +144,10 @@ class WindowPlanner:
         if offset.type is Type.UNKNOWN:
             offset = cast(offset, keys[0].type if keys[0].type in NUMBER_TYPES else Type.INTERVAL, location)
         operator = "+" if (bound.direction > 0) is not window.order_by[0].descending else "-"
+        site = self._context.site(window.order_by[0].dialect, operator, location)
+        if site is not None and keys[0].type is Type.REAL:  # PostgreSQL's arithmetic accepts NaN and infinity.
+            limit = postgres_rules().bind_postgres_call(operator, (keys[0], offset), site)
+            return plan.FrameBound(bound.direction, self._input(limit), self._input(keys[0]))
         key, limit = coerce_operands("RANGE", keys[0], bind_call(operator, (keys[0], offset), location), location)
         return plan.FrameBound(bound.direction, self._input(limit), self._input(key))
 
@@ -168,6 +173,8 @@ class WindowPlanner:
             arguments = [self._integer(values[0], name, call.location)]
         elif name in ("lag", "lead"):
             value, offset, default = values + [Constant(1, Type.INTEGER), Constant(None, Type.NULL)][len(values) - 1 :]
+            if site is not None and len(values) < 3 and value.type not in (Type.NULL, Type.UNKNOWN):
+                default = Constant(None, value.type, value.declared)  # This keeps the length of char(n).
             (value, default), _ = unify_types((value, default), call.location, name, site)
             arguments = [self._input(value), self._integer(offset, name, call.location), self._input(default)]
         else:

@@ -2,6 +2,7 @@
 
 expressions.py  parsing and binding of expressions over one row of a table
 defaults.py     column defaults and generated columns
+moments.py      the offsets of timestamptz literals
 indexes.py      the entries of partial and expression indexes
 views.py        expansion of views into subqueries
 enums.py        references to enum types

@@ -141,7 +141,8 @@ def set_triggers(context: SchemaContext, table: Table, action: changes.SetTrigge
 def add_check_constraint(context: SchemaContext, table: Table, definition: ast.CheckDef, validate: bool) -> Coro[Table]:
     """Add a CHECK constraint. Raises 42710 or 23514."""
     require_new_constraint(table, definition.name, definition.location)
-    check = replace(add_check(table, definition).checks[-1], validated=validate)
+    zone = context.state.session.zone(context.state)
+    check = replace(add_check(table, definition, zone).checks[-1], validated=validate)
     if validate:
         yield from _validate_check(context, table, check)
     return context.save(table, replace(table, checks=(*table.checks, check)))

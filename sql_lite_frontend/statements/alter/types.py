@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.declared import SEQUENCE_TYPES, split_declared
+from argosy.sql.base.declared import SEQUENCE_TYPES, ColumnType, split_declared
 from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -66,15 +66,19 @@ def _is_widening(old: Column, new: Column) -> bool:
         return old.declared == new.declared
     (old_name, old_size), (new_name, new_size) = split_declared(old.declared), split_declared(new.declared)
     is_as_long = new_size is None or (old_size is not None and old_size <= new_size)
-    return not new_name or (old_name == new_name and is_as_long)
+    return (not new_name and old_name != "INET") or (old_name == new_name and is_as_long)  # As text, inet has a mask.
 
 
 def _keeps_values(action: SetType) -> bool:
     """Return whether USING is absent, or is only the cast to the new type that migration tools always write."""
     using, wanted = action.using, action.definition
-    if isinstance(using, ast.Cast) and (using.type, using.declared) == (wanted.type, wanted.declared):
+    if isinstance(using, ast.Cast) and _full_type(using) == _full_type(wanted):
         using = using.argument
     return using is None or (isinstance(using, ast.Column) and using.name == action.column.name)
+
+
+def _full_type(node: ast.Cast | ast.ColumnDef) -> ColumnType:
+    return ColumnType(node.type, node.digits, node.scale, node.declared)
 
 
 def _converted(value: Any, old: Column, new: Column, location: int) -> Any:
@@ -90,14 +94,27 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
     if not old.default and not old.default_text:
         return new
     constant = _converted(ast.Constant(column_default(old).value, old.type, location), old, new, location)
-    default = parse_stored_expression(old.default_text) if old.default_text else constant
     try:
+        if context.is_postgres and old.default and (shifted := _in_session_zone(context, old, new)) is not None:
+            constant = ast.Constant(shifted, new.type, location)
+        default = parse_stored_expression(old.default_text) if old.default_text else constant
         return (yield from with_default(new, default, old.default_text, context.state, location))
     except SqlError as error:
         message = f"the default of column {old.name} does not fit its new type: {error.message}"
         raise SqlError(
             "42804", message, location, "use DROP DEFAULT before the change, and SET DEFAULT after it"
         ) from None
+
+
+def _in_session_zone(context: SchemaContext, old: Column, new: Column) -> Any:
+    """Return a constant default in the new type if its conversion depends on the time zone, and otherwise None."""
+    from argosy.sql.base.postgres.types import pg_type_of
+    from argosy.sql.functions.postgres.conversions import find_conversion
+
+    conversion, value = find_conversion(pg_type_of(old), pg_type_of(new)), column_default(old).value
+    if conversion is None or conversion.function is None or not conversion.zoned or value is None:
+        return None
+    return conversion.function(context.state.session.zone(context.state), value)
 
 
 def _retyped(table: Table, index: Index) -> Index:

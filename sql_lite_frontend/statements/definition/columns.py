@@ -12,7 +12,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.expression.nodes import referenced_fields
+from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import postgres_source
 from argosy.sql.planner.binder import Scope
@@ -21,6 +21,7 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import coerce_default, nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.planner.stored.moments import with_offsets
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext
 from argosy.sql.statements.definition.sequences import create_owned_sequence
 from argosy.sql.storage.catalog import Column, Schema, Table
@@ -56,19 +57,28 @@ def build_column(table: Table, definition: ast.ColumnDef, state: TransactionStat
 
 def with_default(column: Column, default: Any, text: str, state: TransactionState, location: int) -> Coro[Column]:
     """Return the column with a default, given as an AST and as text. A constant one is stored as its value."""
-    context = PlanContext({}, (), {}, plan_query)
     if sequence := nextval_sequence(default):
         yield from require_sequence(sequence, Schema(caching=False), state.transaction)
         text = nextval_text(sequence)
         default = parse_stored_expression(text)
-    value = coerce_default(
-        column, ClauseBinder(context, Scope()).bind(resolve_default(default, column.declared)), location
-    )
-    if not context.extra_params:
+    value, is_constant = _bind_default(column, default, text, location)
+    if (fixed := with_offsets(text, value, state.session.zone(state))) != text:
+        text = fixed
+        value, is_constant = _bind_default(column, parse_stored_expression(text), text, location)
+    if is_constant:
         constant = encode_constant(column.type, compile_scalar(value)(()))
         source = text if constant and postgres_source(text) and not is_enum(column.declared) else ""
         return replace(column, default=constant, default_text="", default_source=source)
     return replace(column, default=b"", default_text=text, default_source="")
+
+
+def _bind_default(column: Column, default: Any, text: str, location: int) -> tuple[Expression, bool]:
+    """Return the value of a default, by the rules of the dialect of its text, and whether it is constant."""
+    context = PlanContext({}, (), {}, plan_query)
+    binder = ClauseBinder(context, Scope()).binder
+    site = None if postgres_source(text) is None else binder.site("DEFAULT", location)
+    value = coerce_default(column, binder.bind(resolve_default(default, column.declared)), location, site)
+    return value, not context.extra_params
 
 
 def with_sequence(
@@ -98,7 +108,9 @@ def check_generated_columns(table: Table, definitions: Sequence[ast.ColumnDef]) 
     for each in definitions:
         if each.generated is not None:
             position = [column.name for column in table.columns].index(each.name)
-            value = coerce_default(table.columns[position], row_binder(fields).bind(each.generated), each.location)
+            binder = row_binder(fields)
+            site = None if postgres_source(each.generated_text) is None else binder.site("GENERATED", each.location)
+            value = coerce_default(table.columns[position], binder.bind(each.generated), each.location, site)
             for field in referenced_fields(value):
                 if field.position >= position and table.columns[field.position].generated:
                     message = f"generated column {each.name} cannot use {field.name}, which is not computed before it"

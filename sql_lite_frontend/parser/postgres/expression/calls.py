@@ -66,12 +66,15 @@ def _function_call(translator: "Translator", fields: Node) -> Any:
     name = unqualified(fields["funcname"], location)
     if name in RESERVED_NAMES or not name.isidentifier():
         raise SqlError("42883", f"function {name} does not exist", location)
-    if name not in AGGREGATES and name != "array_agg":
+    if name not in AGGREGATES and name not in ("array_agg", "regr_count"):
         for field, words in _AGGREGATE_SYNTAX.items():
             if field in fields:
                 raise SqlError("42809", f"{words} specified, but {name} is not a known aggregate function", location)
-    arguments = single_input(name, _arguments(translator, name, fields, location), location, POSTGRES)
-    order = sort_keys(translator, fields.get("agg_order"))
+    values = _arguments(translator, name, fields, location)
+    arguments = single_input(name, values, location, POSTGRES)
+    if name == "regr_count" and len(values) == 2:
+        name, arguments = "count", (call("pair", values, location),)
+    order = sort_keys(translator, fields.get("agg_order")) or _distinct_order(name, values, fields, location)
     result = ast.Call(
         "to_json" if name == "row_to_json" else name, arguments, location, "agg_distinct" in fields, order, POSTGRES
     )
@@ -93,6 +96,14 @@ def _function_call(translator: "Translator", fields: Node) -> Any:
     return ast.WindowCall(result, window(translator, over), location)
 
 
+def _distinct_order(name: str, values: tuple[Any, ...], fields: Node, location: int) -> tuple[ast.OrderByItem, ...]:
+    """Return the order of an aggregate with DISTINCT. PostgreSQL sorts its input, and applications rely on that."""
+    if "agg_distinct" not in fields or name not in ("string_agg", "json_agg", "jsonb_agg") or not values:
+        return ()
+    key = call("to_jsonb", values[:1], location) if isinstance(values[0], ast.WholeRow) else values[0]
+    return (ast.OrderByItem(key, False, False, POSTGRES),)
+
+
 def _arguments(translator: "Translator", name: str, fields: Node, location: int) -> tuple[Any, ...]:
     nodes = fields.get("args", ())
     if "agg_star" in fields:
@@ -105,6 +116,8 @@ def _arguments(translator: "Translator", name: str, fields: Node, location: int)
         return _named_arguments(translator, name, nodes, location)
     if name == "count" and len(nodes) == 1 and "A_Star" in nodes[0].get("ColumnRef", {}).get("fields", [{}])[-1]:
         return (_json_input(translator, nodes[0]),)
+    if name == "count" and len(nodes) == 1 and "RowExpr" in nodes[0]:
+        return (call("row_key", translator.expressions(nodes[0]["RowExpr"].get("args")), location),)
     if name == "array_to_json" and len(nodes) == 1:
         return (_rows_in_array(translator.expression(nodes[0])),)
     if name in JSON_CONVERTERS:
@@ -154,7 +167,7 @@ def _named_arguments(translator: "Translator", name: str, nodes: list[Node], loc
 
 def sort_keys(translator: "Translator", nodes: list[Node] | None) -> tuple[ast.OrderByItem, ...]:
     """Translate an ORDER BY list, which may be absent. By default NULL sorts as the greatest value."""
-    keys = []
+    keys = list[ast.OrderByItem]()
     for each in nodes or ():
         fields = each["SortBy"]
         descending, nulls = fields["sortby_dir"] == "SORTBY_DESC", fields["sortby_nulls"]
@@ -163,9 +176,20 @@ def sort_keys(translator: "Translator", nodes: list[Node] | None) -> tuple[ast.O
             if operator not in ("<", ">"):
                 raise unsupported(f"ORDER BY with USING {operator}", translator.location(fields))
             descending = operator == ">"
+        if columns := _row_columns(fields["node"]):  # The row itself is never NULL.
+            keys += (
+                ast.OrderByItem(each, descending, descending, POSTGRES) for each in translator.expressions(columns)
+            )
+            continue
         nulls_first = descending if nulls == "SORTBY_NULLS_DEFAULT" else nulls == "SORTBY_NULLS_FIRST"
         keys.append(ast.OrderByItem(translator.expression(fields["node"]), descending, nulls_first, POSTGRES))
     return tuple(keys)
+
+
+def _row_columns(node: Node) -> list[Node]:
+    """Return the values of a row such as `(a, b)` if all are columns, and otherwise nothing."""
+    values: list[Node] = node.get("RowExpr", {}).get("args", [])
+    return values if all("ColumnRef" in each for each in values) else []
 
 
 def window(translator: "Translator", fields: Node) -> ast.Window:

@@ -8,7 +8,7 @@ from argosy.sql.base.limits import ROW_VALUES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.casts import unqualified
-from argosy.sql.parser.postgres.nodes import POSTGRES, Node, call, negated, rule, unsupported
+from argosy.sql.parser.postgres.nodes import POSTGRES, Node, call, negated, rule
 from argosy.sql.parser.query.lowering import NEGATED, quantified, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
@@ -85,6 +85,12 @@ def _array_comparison(quantifier: str, opposite: str) -> Callable[..., Any]:
 
 
 def _distinct(translator: "Translator", _: str, left: Node, right: Node, location: int) -> Any:
+    if "ColumnRef" in left and "ColumnRef" in right:
+        rows = translator.expressions((left, right))
+        # An upsert compares the old row with the new one. Their columns have the same names, so their JSON can be used.
+        if all(isinstance(each, ast.Star) for each in rows) and any(each.table == "excluded" for each in rows):
+            documents = tuple(call("to_jsonb", (ast.WholeRow(each, location),), location) for each in rows)
+            return call("distinct_from", documents, location)
     return _compare(translator, "distinct_from", left, right, location)
 
 
@@ -174,9 +180,12 @@ def _subquery(translator: "Translator", fields: Node) -> Any:
         query = translator.queries.subquery(fields["subselect"])
         return ast.Subquery(_SUBQUERY_KINDS[kind], query, None, location, dialect=POSTGRES)
     operator = unqualified(fields["operName"], location) if "operName" in fields else "="
-    if operator not in NEGATED:
-        raise unsupported(f"operator {operator} with ANY or ALL of a subquery", location, "use ARRAY(SELECT …)")
     node = fields["testexpr"]
+    if operator not in NEGATED:
+        array = {"SubLink": {"subLinkType": "ARRAY_SUBLINK", "subselect": fields["subselect"]}}
+        return _FORMS["AEXPR_OP_ALL" if kind == "ALL_SUBLINK" else "AEXPR_OP_ANY"](
+            translator, operator, node, array, location
+        )
     values = _row(translator, node, _width(node), 1) if _width(node) else (translator.expression(node),)
     test, query = values if len(values) > 1 else values[0], translator.queries.subquery(fields["subselect"])
     return quantified(operator, kind == "ALL_SUBLINK", test, query, location, POSTGRES)

@@ -1,8 +1,9 @@
-"""The translation of the standard's JSON_OBJECT and JSON_ARRAY to PostgreSQL's older functions."""
+"""The translation of the standard's JSON_OBJECT, JSON_ARRAY and IS JSON to function calls."""
 
 from typing import TYPE_CHECKING, Any
 
 from argosy.sql.base.types import Type
+from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.casts import cast
 from argosy.sql.parser.postgres.nodes import Node, call, rule, unsupported
 
@@ -38,7 +39,13 @@ def _construct(translator: "Translator", kind: str, parts: list[Any], fields: No
     return cast(call(f"{prefix}_build_{kind}", tuple(parts), location), target, location)
 
 
+def _is_json(translator: "Translator", fields: Node) -> Any:
+    shape = ast.Constant(fields["item_type"].removeprefix("JS_TYPE_").lower(), Type.TEXT)
+    return call("is_json", (translator.expression(fields["expr"]), shape), translator.location(fields))
+
+
 RULES = {
+    "JsonIsPredicate": rule(_is_json, "expr", "format", "item_type"),
     "JsonObjectConstructor": rule(_object, "exprs", "output", "absent_on_null"),
     "JsonArrayConstructor": rule(_array, "exprs", "output", "absent_on_null"),
 }

@@ -17,10 +17,10 @@ def outcome(pg, query):
     except SqlError as error:
         return [error.state]
     rows = (["NULL" if each is None else repr(each) for each in row] for row in answer.texts)
-    return [" | ".join(each) for each in (answer.types, *rows)]
+    return [" | ".join(each) for each in (answer.types, *rows) if each]
 
 
-@pytest.mark.parametrize("topic", ["numbers", "text", "times"])
+@pytest.mark.parametrize("topic", ["numbers", "text", "times", "edges"])
 def test_queries_give_what_postgres_gives(sample, topic):
     cases = Path(__file__).with_name(f"{topic}.txt").read_text(encoding="utf-8").split("\n\n")
     for query, *expected in map(str.splitlines, cases):

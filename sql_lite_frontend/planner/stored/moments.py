@@ -1,0 +1,35 @@
+"""Literals of type timestamptz in stored PostgreSQL text.
+
+A literal without an offset means a time in the zone of the session that defines a default or a constraint. The stored
+text is bound again by other sessions, so the offset is written into it.
+"""
+
+from datetime import tzinfo
+
+from argosy.sql.base.types import Type
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.parser.stored import embed_postgres, postgres_source
+
+
+def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
+    """Return a stored text with an offset in each literal that `bound`, its expression, reads as a timestamptz."""
+    source = postgres_source(text)
+    literals = {literal for each in nodes.walk(bound) if (literal := _zoned_literal(each))} if source else None
+    if not source or not literals:
+        return text
+    from argosy.sql.base.postgres.dates import read_timestamptz, write_timestamptz
+    from argosy.sql.parser.postgres.schema.tokens import tokens_of
+
+    for start, end, word, _ in reversed(tokens_of(source)):
+        if word.startswith("'") and (literal := source[start + 1 : end - 1]) in literals:
+            source = f"{source[:start]}'{write_timestamptz(zone, read_timestamptz(zone, literal))}'{source[end:]}"
+    return embed_postgres(source, text.startswith("("))
+
+
+def _zoned_literal(value: Expression) -> str | None:
+    if isinstance(value, Operation) and value.name == f"to_{Type.TIMESTAMPTZ}":
+        operand = value.arguments[-1]
+        if isinstance(operand, Constant) and operand.type is Type.TEXT:
+            return operand.value and str(operand.value)
+    return None

@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test soak fuzz chaos compiled test-compiled test-sqlalchemy check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo test soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -25,6 +25,7 @@ help:
 	@echo "make compiled       Build a faster, compiled Argosy in build/compiled. Needs a C compiler."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
+	@echo "make test-postgres  Compare random SQL with a real PostgreSQL (1 minute). Options: SEED=, COUNT=, DURATION=."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
 $(READY): pyproject.toml
@@ -43,6 +44,11 @@ test: $(READY)
 test-sqlalchemy: $(READY)
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
 		$(BIN)/python -m pytest tests/sqlalchemy_suite --dburi "argosy:///$$directory/data" $(TESTS)
+
+# This needs PostgreSQL's server programs, which `make test` does not.
+test-postgres: $(READY)
+	$(BIN)/python -m tests.postgres_differential $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+		$(if $(DURATION),--seconds $(DURATION))
 
 MINUTES ?= 10
 soak: $(READY)

@@ -1,0 +1,8 @@
+"""Runs random statements on Argosy and on a real PostgreSQL server, and compares the answers: `make test-postgres`.
+
+values.py       the types, their sample values, and statements with those as literals or parameters
+expressions.py  typed expressions
+queries.py      queries
+scenario.py     one seed's schema, writes, transactions and schema changes
+comparison.py   the answers of both servers, and the documented differences between them
+"""

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import INTEGER_MAX
@@ -28,6 +28,7 @@ T = TypeVar("T")
 EXACT_RESERVATIONS = 16  # An engine's first reservations from a counter take no more values than are needed.
 SPARE_VALUES_MIN, SPARE_VALUES_MAX = 16, 1_024
 GIVE_BACK_SECONDS = 1.0  # Closing a connection must not wait long for a cluster that is down.
+RESERVATION_WAIT_SECONDS = 1.0  # how long a session waits for another one's reservation before it makes its own
 BLOCKS_MAX = 4_096  # counters for which an engine keeps a block
 
 
@@ -136,6 +137,7 @@ class Counters:
         self._database = database
         self._blocks: dict[bytes, _Block] = {}
         self._reservations: dict[bytes, int] = {}
+        self._in_progress: dict[bytes, Signal] = {}  # Each is set when a reservation from that counter has ended.
         self._past_stored: dict[bytes, None] = {}
         self.reserved_ts = 0  # No reservation of this engine has committed above this timestamp.
 
@@ -159,7 +161,24 @@ class Counters:
 
         `floor` is the highest key of a table that also gets explicit keys. The values are above it, unless it may come
         from another engine's block. Two engines would otherwise make each other discard their blocks.
+
+        An engine keeps one block for each counter, so concurrent reservations would waste all blocks but one. A session
+        therefore waits for the reservation that is in progress.
         """
+        key = counter.key
+        while (values := (yield from self._take_from_block(counter, count, floor))) is None:
+            other = self._in_progress.get(key)
+            if other is None or not (yield from Wait(other, RESERVATION_WAIT_SECONDS)):
+                own = self._in_progress[key] = Signal()
+                try:
+                    return (yield from self._reserve(counter, count, floor))
+                finally:
+                    own.set()
+                    if self._in_progress.get(key) is own:
+                        del self._in_progress[key]
+        return values
+
+    def _take_from_block(self, counter: Counter, count: int, floor: int | None) -> Coro[range | None]:
         block = self._blocks.get(counter.key)
         if block is not None and block.values and block.counter == counter:
             overtaken = floor is not None and floor >= block.values[-1]
@@ -169,7 +188,7 @@ class Counters:
             if block.values and position.epoch == block.position.epoch:
                 values, block.values = block.values[:count], block.values[count:]
                 return values
-        return (yield from self._reserve(counter, count, floor))
+        return None
 
     def put_back(self, counter: Counter, values: range) -> None:
         """Return values that were taken and not used, if they still precede those of the block."""

@@ -16,6 +16,7 @@ from argosy.sql.parser.postgres.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
 from argosy.sql.postgres.commands import Commands
 from argosy.sql.postgres.copying import CopyIn
+from argosy.sql.postgres.databases import require_own_database
 from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.inlined import Inlined
@@ -79,7 +80,8 @@ class PostgresSession:
         self._objects.statements.remove("")
         self._objects.portals.remove("")
         if match := self._engine.templates.match(text):
-            return [PostgresStatement(Inlined(text, *match), 0, text, 0, match[0].source.tag)]
+            source = match[0].source
+            return [PostgresStatement(Inlined(text, *match), 0, text, 0, source.tag, source.databases)]
         return self._parse(text)
 
     def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
@@ -97,6 +99,7 @@ class PostgresSession:
         """Return a portal for a statement of a Query. Its columns are known after the first `execute`."""
         if statement.parameter_count and not isinstance(statement.statement, Refused):
             raise SqlError("42P02", f"there is no parameter ${statement.parameter_count}")
+        require_own_database(statement, self._state.backend)
         return Portal(undescribed(statement))
 
     def prepare(self, name: str, text: str, type_oids: Sequence[int] = ()) -> Coro[Prepared]:
@@ -107,6 +110,8 @@ class PostgresSession:
         script = self._parse(text)
         if len(script) > 1:
             raise SqlError("42601", "cannot insert multiple commands into a prepared statement")
+        for each in script:
+            require_own_database(each, self._state.backend)
         prepared = undescribed(script[0] if script else None, list(map(type_of_oid, type_oids)))
         yield from self._for_client(self._commands.describe(prepared), prepared.offset)
         self._objects.add_statement(name, prepared)

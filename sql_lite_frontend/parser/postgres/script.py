@@ -29,7 +29,8 @@ _LEADING_WORDS = frozenset((
 class PostgresStatement:
     """One statement of a script. `text` begins at the character `offset` of the script, and locations refer to it.
 
-    `tag` is the command tag without a row count. It is empty if `statement` is `Refused`.
+    `tag` is the command tag without a row count. It is empty if `statement` is `Refused`. `databases` holds
+    the database names with which it qualifies tables.
     """
 
     statement: Any
@@ -37,6 +38,7 @@ class PostgresStatement:
     text: str
     offset: int
     tag: str
+    databases: frozenset[str] = frozenset()
 
 
 def parse_script(text: str) -> list[PostgresStatement]:
@@ -67,7 +69,7 @@ def _translate(node: Node, text: str, start: int, offset: int) -> PostgresStatem
         statement, tag = Refused(error.with_text(text)), ""
     except RecursionError:
         statement, tag = Refused(too_deep()), ""
-    return PostgresStatement(statement, translator.parameter_count, text, offset, tag)
+    return PostgresStatement(statement, translator.parameter_count, text, offset, tag, frozenset(translator.databases))
 
 
 def _statement(translator: Translator, node: Node) -> tuple[Any, str]:

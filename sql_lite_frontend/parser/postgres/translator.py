@@ -31,6 +31,7 @@ class Translator(ExpressionBudget):
         super().__init__(EXPRESSION_NODES_MAX + len(text) // 2)
         self.text = text
         self.parameter_count = 0
+        self.databases: set[str] = set()
         self.queries = QueryTranslator(self)
         self._start = start
         # The offsets of the bytes that do not begin a character.
@@ -115,12 +116,14 @@ class Translator(ExpressionBudget):
         return table
 
     def relation_name(self, range_var: Node) -> ast.TableName:
-        """Translate a RangeVar or its fields. A database name is ignored."""
+        """Translate a RangeVar or its fields. The session checks a database name."""
         fields = range_var.get("RangeVar", range_var)
         name, schema, location = fields["relname"], fields.get("schemaname", ""), self.location(fields)
         if schema not in ("", PUBLIC) and not find_system_relation(schema, name):
             hint = "all tables are in the schema public"
             raise SqlError("42P01", f'relation "{schema}.{name}" does not exist', location, hint)
+        if "catalogname" in fields:
+            self.databases.add(fields["catalogname"])
         alias = fields["alias"]["aliasname"] if "alias" in fields else name
         return ast.TableName(name, alias, location, schema, POSTGRES)
 

@@ -118,6 +118,15 @@ def test_the_catalog_lists_all_databases(pg, shop):
     assert shop.value("SELECT pg_database_size('shop')") > 0
 
 
+def test_a_statement_can_name_only_its_own_database(pg, shop):
+    pg(ITEMS)
+    for _ in range(3):  # The repetitions use a template.
+        assert shop("DELETE FROM shop.public.items WHERE id = 5") == "DELETE 0"
+        assert pg.error("DELETE FROM shop.public.items WHERE id = 5").state == "0A000"
+    assert shop.error("SELECT * FROM argosy.public.items WHERE id = $1", 1).state == "0A000"
+    assert pg.error("DROP TABLE shop.public.items").state == "0A000"
+
+
 def test_advisory_locks_belong_to_a_database(pg, shop, connect):
     clients = (pg, shop, connect("shop"))
     assert [each.value("SELECT pg_try_advisory_lock(1)") for each in clients] == [True, True, False]

@@ -115,6 +115,10 @@ class Modes:
     settings: Mapping[str, str]
     deferred_constraints: Mapping[str, bool]
 
+    def defers(self, name: str, initially: bool) -> bool:
+        """Return whether the checks of a deferrable constraint wait for the commit."""
+        return self.deferred_constraints.get(name, self.deferred_constraints.get("", initially))
+
 
 NO_WORK = PendingWork()
 DEFAULT_MODES = Modes({}, {})
@@ -138,7 +142,7 @@ class TransactionState:
     1. `autocommit` is true if it consists of one statement outside BEGIN.
     2. `savepoints` holds those of the SAVEPOINT statement, oldest first. A rollback to one keeps the read set, because
        the application has seen what was read.
-    3. `deferred_checks` holds the foreign key checks that wait for the commit. The list is appended to or replaced,
+    3. `deferred_checks` holds the constraint checks that wait for the commit. The list is appended to or replaced,
        but never changed otherwise, so a savepoint needs only its identity and length.
     """
 

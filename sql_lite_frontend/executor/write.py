@@ -1,8 +1,8 @@
 """Execution of INSERT, UPDATE and DELETE.
 
 A statement's changes are buffered, checked, and only then passed to the transaction. A statement therefore never sees
-its own writes, and a failed statement changes nothing. Foreign keys and REPLACE go on reading and writing after that,
-so those statements run under a savepoint.
+its own writes, and a failed statement changes nothing. Foreign keys, deferrable constraints and REPLACE go on after
+that, so those statements run under a savepoint.
 """
 
 from collections.abc import Callable, Iterator
@@ -15,6 +15,7 @@ from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
 from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator
 from argosy.sql.executor.references.enforcement import Enforcer, enforces_foreign_keys
 from argosy.sql.executor.references.links import table_links
+from argosy.sql.executor.references.uniqueness import check_written
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.upsert import ConflictHandler
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
@@ -62,6 +63,7 @@ class WriteExecutor:
         else:
             self._write_rows = writer.update if isinstance(root, plan.Update) else writer.delete
             self._joined = root.joined
+        self._checks_later = any(each.deferral for each in root.table.indexes)
         self._retires_keys = isinstance(root, plan.Delete) and any(each.autoincrement for each in root.table.columns)
 
     def execute(
@@ -76,14 +78,20 @@ class WriteExecutor:
         if self._retires_keys:
             yield from retire_keys(table, schema, state)
         generators = [KeyGenerator(table, each, schema, state) for each in self.generated]
-        write = (self._replace if self._replaces else self._write)(source, execution, generators, enforcer)
-        result = yield from (state.atomically(write) if self._replaces or enforcer is not None else write)
+        write = (self._replace if self._replaces else self._write)(source, execution, generators, enforcer, state)
+        needs_savepoint = self._replaces or self._checks_later or enforcer is not None
+        result = yield from (state.atomically(write) if needs_savepoint else write)
         if result.last_row_id is not None:
             state.session.last_row_id = result.last_row_id
         return result
 
     def _write(
-        self, source: Operator, execution: ExecutionContext, generators: list[KeyGenerator], enforcer: Enforcer | None
+        self,
+        source: Operator,
+        execution: ExecutionContext,
+        generators: list[KeyGenerator],
+        enforcer: Enforcer | None,
+        state: TransactionState,
     ) -> Coro[WriteResult]:
         buffer, memory = WriteBuffer(self._table, enforcer is not None), MemoryTracker("RETURNING")
         count, returning_rows, seen_keys = 0, Rows(), set[tuple[Any, ...]]()
@@ -103,6 +111,8 @@ class WriteExecutor:
                 memory.add(output)
                 returning_rows += output
         yield from buffer.flush(execution.transaction)
+        if buffer.unchecked:
+            yield from check_written(self._table, buffer, state)
         if enforcer is not None:
             yield from enforcer.follow(self._table, buffer.changes or [])
             yield from enforcer.finish()
@@ -127,7 +137,12 @@ class WriteExecutor:
         return [own + row[-width:] for own, row in zip(written, first_matches, strict=True)]
 
     def _replace(
-        self, source: Operator, execution: ExecutionContext, generators: list[KeyGenerator], enforcer: Enforcer | None
+        self,
+        source: Operator,
+        execution: ExecutionContext,
+        generators: list[KeyGenerator],
+        enforcer: Enforcer | None,
+        state: TransactionState,
     ) -> Coro[WriteResult]:
         """Execute REPLACE. All rows are read first, because each part is flushed so that a later one can replace it."""
         assert self._conflicts is not None, "REPLACE has conflict targets"
@@ -142,6 +157,7 @@ class WriteExecutor:
             yield from self._conflicts.delete_conflicting(removed, part, transaction)
             for buffer in (removed, added):
                 yield from buffer.flush(transaction)
+                yield from check_written(table, buffer, state)
                 if enforcer is not None:
                     enforcer.forget_rows(table)
                     yield from enforcer.follow(table, buffer.changes or [])

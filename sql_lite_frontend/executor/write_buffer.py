@@ -50,6 +50,7 @@ class WriteBuffer:
        so the entry at such a key may belong to another row. It is deleted only if it has one of the listed values (see
        sql_lite_frontend/statements/index.py).
     4. With `log_changes`, `changes` lists the rows themselves, for the foreign keys.
+    5. `unchecked` holds the encoded values that were written to the index of each deferrable UNIQUE constraint.
     """
 
     def __init__(self, table: Table, log_changes: bool = False) -> None:
@@ -60,13 +61,14 @@ class WriteBuffer:
         self.must_be_absent: dict[bytes, Index] = {}
         self.known_absent: set[bytes] = set()
         self.conditional_deletes: dict[bytes, set[bytes]] = {}
+        self.unchecked: dict[Index, list[bytes]] = {}
         self._table = table
         self._measured_puts = self._put_bytes = 0
 
     def put(self, key: bytes, value: bytes, index: Index, must_be_absent: bool) -> None:
         """Buffer a write. Raises 23505 if the statement already wrote `key`, or 54000 if a limit is exceeded."""
         if key in self.puts:
-            raise self._duplicate_key_error(index, value)
+            raise unique_violation(self._table, index, value)
         if must_be_absent:
             self.must_be_absent[key] = index
         if len(value) > VALUE_BYTES_MAX:
@@ -97,7 +99,7 @@ class WriteBuffer:
         values = yield from get_values(transaction, keys_to_check)
         for key, value in zip(keys_to_check, values, strict=True):
             if value is not None:
-                raise self._duplicate_key_error(self.must_be_absent[key], self.puts[key])
+                raise unique_violation(self._table, self.must_be_absent[key], self.puts[key])
         transaction.write_many(self.deletes | self.puts)
 
     def _resolve_conditional_deletes(self, transaction: KvTransaction) -> Coro[None]:
@@ -107,17 +109,18 @@ class WriteBuffer:
             if value not in expected_values:
                 del self.deletes[key]
 
-    def _duplicate_key_error(self, index: Index, value: bytes) -> SqlError:
-        """Return the unique violation for the row or index entry `value`."""
-        constraint = "the primary key" if index.is_primary else f"unique index {index.name}"
-        table, name = self._table, index.name or self._table.primary_key_constraint
-        message = f"duplicate key {format_stored_key(table, index, value)} violates {constraint} of table {table.name}"
-        return SqlError("23505", message).for_postgres(
-            f'duplicate key value violates unique constraint "{name}"',
-            detail=f"Key {format_stored_key(table, index, value, postgres=True)} already exists.",
-            table=table.name,
-            constraint=name,
-        )
+
+def unique_violation(table: Table, index: Index, value: bytes) -> SqlError:
+    """Return the error for the row or index entry `value`, whose key another row has."""
+    constraint = "the primary key" if index.is_primary else f"unique index {index.name}"
+    name = index.name or table.primary_key_constraint
+    message = f"duplicate key {format_stored_key(table, index, value)} violates {constraint} of table {table.name}"
+    return SqlError("23505", message).for_postgres(
+        f'duplicate key value violates unique constraint "{name}"',
+        detail=f"Key {format_stored_key(table, index, value, postgres=True)} already exists.",
+        table=table.name,
+        constraint=name,
+    )
 
 
 def _too_many_writes_error() -> SqlError:
@@ -201,9 +204,11 @@ class RowWriter:
     def _add_index_entries(self, buffer: WriteBuffer, rows: Rows) -> None:
         """Buffer the index entries of new rows."""
         for encoder, new, _ in self._indexes:
-            index = encoder.index
-            for values in new(rows):
+            index, entries = encoder.index, new(rows)
+            for values in entries:
                 buffer.put(encoder.key(values), encoder.value(values), index, must_be_absent=index.unique)
+            if index.deferral:
+                buffer.unchecked.setdefault(index, []).extend(encoder.unique_values(entries))
 
     def _delete_index_entries(self, buffer: WriteBuffer, rows: Rows) -> None:
         """Buffer the deletion of the index entries for the old values of `rows`."""

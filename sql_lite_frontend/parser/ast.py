@@ -391,6 +391,7 @@ class IndexDef:
     unique: bool
     location: int = -1
     nulls_not_distinct: bool = False
+    deferral: str = ""  # as in the descriptor of an index
 
 
 @dataclass(frozen=True, slots=True)

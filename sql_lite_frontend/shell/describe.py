@@ -161,7 +161,7 @@ def _index_row(table: Table, index: Index) -> tuple[Any, ...]:
         table.name,
         index.name,
         columns,
-        index.unique,
+        index.declared_unique,
         "building" if index.building else "unused" if index.method else "ready",
     )
 

@@ -48,8 +48,9 @@ def add_index(
         name = table.constraint_name(columns, "key", count)
         count += 1
     suffix_columns = tuple(position for position in table.primary_key if position not in columns)
-    index = Index(table.next_index_id, name, columns, suffix_columns, definition.unique, constraint=constraint)
-    index = replace(index, nulls_not_distinct=definition.nulls_not_distinct)
+    unique = definition.unique and not definition.deferral
+    index = Index(table.next_index_id, name, columns, suffix_columns, unique, constraint=constraint)
+    index = replace(index, nulls_not_distinct=definition.nulls_not_distinct, deferral=definition.deferral)
     return replace(table, indexes=(*table.indexes, index), next_index_id=table.next_index_id + 1)
 
 

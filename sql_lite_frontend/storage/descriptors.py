@@ -89,6 +89,8 @@ class Index:
     - `nulls_not_distinct` makes a unique index treat NULL like any other value.
     - `method` is empty, or names an access method that the engine lacks, such as `gin`. The index then has no entries
       and is never read. `operator_classes` holds those that its keys were declared with, if any was.
+    - `deferral` is `immediate` or `deferred` for a deferrable UNIQUE constraint. Its index is not `unique`, because it
+      can hold duplicates until the constraint is checked.
     """
 
     id: int
@@ -107,6 +109,22 @@ class Index:
     nulls_not_distinct: bool = False
     method: str = ""
     operator_classes: tuple[str, ...] = ()
+    deferral: str = ""
+
+    @property
+    def declared_unique(self) -> bool:
+        """Whether committed rows have no duplicates."""
+        return self.unique or bool(self.deferral)
+
+    @property
+    def deferrable(self) -> bool:
+        """Whether the index belongs to a deferrable constraint."""
+        return bool(self.deferral)
+
+    @property
+    def initially_deferred(self) -> bool:
+        """Whether that constraint is checked at the commit by default."""
+        return self.deferral == "deferred"
 
     @property
     def entry_columns(self) -> tuple[int, ...]:
@@ -172,6 +190,11 @@ class ForeignKey:
     initially_deferred: bool = False
     validated: bool = True
     comment: str = ""
+
+
+def constraint_timing(key: ForeignKey | Index) -> str:
+    """Return the SQL clauses that make a constraint deferrable, each after a space."""
+    return " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.initially_deferred
 
 
 @dataclass(frozen=True, slots=True)

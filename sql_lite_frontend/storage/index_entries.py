@@ -100,6 +100,11 @@ class IndexEncoder:
         is_unique = self.index.unique and (None not in indexed or self.index.nulls_not_distinct)
         return self.prefix + encode_tuple(indexed if is_unique else values)
 
+    def unique_values(self, entries: Sequence[Row]) -> list[bytes]:
+        """Encode the indexed values of those entries that a UNIQUE constraint allows no duplicate of."""
+        indexed = (each[: self._width] for each in entries)
+        return [encode_tuple(each) for each in indexed if None not in each or self.index.nulls_not_distinct]
+
     def value(self, values: Row) -> bytes:
         """Return the entry's value."""
         return self._layout.encode(values)

@@ -10,7 +10,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import postgres_source
 
 POSTGRES_VERSION = 2
-_NEW_FIELDS = ("nulls_not_distinct", "method", "triggers_disabled")
+_NEW_FIELDS = ("deferral", "nulls_not_distinct", "method", "triggers_disabled")
 _TEXT_FIELDS = ("text", "default_text", "default_source", "generated", "generated_text", "predicate")
 
 

@@ -24,6 +24,12 @@ OPERATOR_CLASSES = {
     "timestamptz": (3127, 434), "timestamp": (3128, 434), "uuid": (10065, 2968), "anyenum": (10069, 3522),
     "jsonb": (10088, 4033),
 }  # fmt: skip
+# The classes for LIKE. They order text as the default ones do here.
+PATTERN_CLASSES = {
+    "text_pattern_ops": (4217, 2095, "text"),
+    "varchar_pattern_ops": (4218, 2095, "text"),
+    "bpchar_pattern_ops": (4219, 2097, "bpchar"),
+}
 FIRST_FUNCTION_OID, FIRST_OPERATOR_OID = 14_000, 7_000  # Clients take OIDs from 16,384 for those of users' objects.
 _JOINED_PREFIXES = ("bool", "bytea", "char", "name", "int", "text", "oid", "float", "reg", "bpchar", "varchar", "ts")
 _JOINED_NAMES = ("tid", "xid", "cid", "unknown", "aclitem")
@@ -47,8 +53,10 @@ def type_functions(kind: PgType) -> TypeFunctions:
     return TypeFunctions(*(name + "_" * (not is_joined) + each for each in ("in", "out", "recv", "send")))
 
 
-def operator_class(type_oid: int) -> int:
-    """Return the OID of the operator class that an index on this type has."""
+def operator_class(type_oid: int, declared: str | None) -> int:
+    """Return the OID of the operator class of an index key, which may have been `declared` with one."""
+    if declared in PATTERN_CLASSES:
+        return PATTERN_CLASSES[declared][0]
     kind = find_type(type_oid)
     if kind.category == "E":
         return OPERATOR_CLASSES["anyenum"][0]

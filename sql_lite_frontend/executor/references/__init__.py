@@ -2,6 +2,7 @@
 
 links.py        resolution of a foreign key against its parent, and the lookups on both sides
 actions.py      the writes of ON DELETE and ON UPDATE
+uniqueness.py   deferrable UNIQUE constraints, whose checks can wait for the commit too
 enforcement.py  the checks and actions that follow a statement's writes, and deferred checks
 
 No lock is taken. A new child reads its parent, and the removal of a parent reads the span of its children. If both

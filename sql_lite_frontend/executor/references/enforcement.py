@@ -13,6 +13,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.references.actions import compile_action
 from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table, table_links
+from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again, check_written
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import RowChanges, WriteBuffer
 from argosy.sql.expression.compiler import Rows
@@ -44,8 +45,7 @@ def is_deferred(key: ForeignKey, state: TransactionState) -> bool:
     """Return whether the checks of a foreign key wait for the commit."""
     if state.setting("defer_foreign_keys") == "on":
         return True
-    modes = state.modes.deferred_constraints
-    return key.deferrable and modes.get(key.name, modes.get("", key.initially_deferred))
+    return key.deferrable and state.modes.defers(key.name, key.initially_deferred)
 
 
 class Enforcer:
@@ -106,6 +106,7 @@ class Enforcer:
         yield from self._read_children(link, removed, lambda rows: write(buffer, rows, removed, self._state))
         if buffer.changes:
             yield from buffer.flush(transaction)
+            yield from check_written(link.child, buffer, self._state)
         if buffer.puts:
             self.forget_rows(link.child)
         return buffer.changes
@@ -195,15 +196,17 @@ def _run_checks(checks: Iterable[Check], transaction: KvTransaction) -> Coro[Non
 
 
 def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool) -> Coro[None]:
-    """Run all deferred checks, or only those that SET CONSTRAINTS has made immediate. Raises 23503."""
+    """Run all deferred checks, or only those that SET CONSTRAINTS has made immediate. Raises 23503 or 23505."""
     due, waiting, current = list[Check](), list[Check](), dict[Link, list[Link]]()
-    for check in state.deferred_checks:
+    unique = [each for each in state.deferred_checks if isinstance(each, UniqueCheck)]
+    unique = (yield from check_again(unique, state, at_commit)) if unique else []
+    for check in (each for each in state.deferred_checks if isinstance(each, Check)):
         if check.link not in current:
             current[check.link] = yield from _current_links(check.link, schema, state.transaction)
         for link in current[check.link]:
             (due if at_commit or not is_deferred(link.key, state) else waiting).append(check._replace(link=link))
     yield from _run_checks(due, state.transaction)
-    state.deferred_checks = waiting
+    state.deferred_checks = [*waiting, *unique]
 
 
 def _current_links(link: Link, schema: Schema, transaction: KvTransaction) -> Coro[list[Link]]:

@@ -165,7 +165,7 @@ def _explain(translator: Translator, fields: Node) -> Translated:
         if name == "format":
             if (chosen := _text(option.get("arg")).upper()) not in ("TEXT", "JSON"):
                 raise unsupported(f"EXPLAIN with FORMAT {chosen[:40]}", translator.location(option))
-        elif _is_on(option) and name not in ("analyze", *_EXPLAIN_DETAILS):
+        elif name == "serialize" or (_is_on(option) and name not in ("analyze", *_EXPLAIN_DETAILS)):
             raise unsupported(f"EXPLAIN with {name.upper()}", translator.location(option))
     statement, _ = translator.apply(dml.RULES, fields["query"])
     return ast.Explain(statement, bool(_is_on(options.get("analyze"))), chosen == "JSON"), "EXPLAIN"

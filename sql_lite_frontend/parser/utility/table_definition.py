@@ -211,15 +211,16 @@ class TableElements:
         self.primary_key_name, self.primary_key = name, columns
 
     def _add_unique(self, name: str, columns: Columns) -> None:
-        self.indexes.append(ast.IndexDef(name, columns, True, columns[0].location))
-        self._read_key_options("UNIQUE")
+        deferral = self._read_key_options("UNIQUE")
+        self.indexes.append(ast.IndexDef(name, columns, True, columns[0].location, deferral=deferral))
 
     def _read_nulls_distinct(self) -> None:
         if self._reader.at("NULLS", "NOT"):
             raise self._reader.unsupported("NULLS NOT DISTINCT")
         self._reader.accept("NULLS", "DISTINCT")
 
-    def _read_key_options(self, context: str) -> None:
+    def _read_key_options(self, context: str) -> str:
+        """Read what follows the columns of a key, and return its deferral, which only UNIQUE can have."""
         reader = self._reader
         if reader.accept("INCLUDE"):
             reader.bracketed(reader.column)
@@ -227,8 +228,10 @@ class TableElements:
             pass
         self._read_conflict_clause()
         location = reader.location
-        if self._read_timing()[0]:
+        deferrable, deferred = self._read_timing()
+        if deferrable and context != "UNIQUE":
             raise SqlError("0A000", f"DEFERRABLE in {context} is not supported", location)
+        return "deferred" if deferred else "immediate" if deferrable else ""
 
     def _read_conflict_clause(self) -> None:
         """Read SQLite's ON CONFLICT. Only ABORT, the default, describes what Argosy does."""

@@ -84,6 +84,7 @@ def add_unique(context: SchemaContext, table: Table, definition: ast.IndexDef) -
         definition.name, ast.TableName(table.name, table.name), keys, True, location=location
     )
     index = replace(describe_index(table, statement), constraint=True, nulls_not_distinct=definition.nulls_not_distinct)
+    index = replace(index, unique=not definition.deferral, deferral=definition.deferral)
     index = replace(index, name=(yield from choose_index_name(context, table, index, location)))
     require_new_constraint(table, definition.name, location)
     return context.save(table, (yield from add_built_index(context, table, index)))

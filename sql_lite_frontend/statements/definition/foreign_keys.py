@@ -140,6 +140,7 @@ def set_constraints(statement: ast.SetConstraints, schema: Schema, state: Transa
             if not any(name in each.constraint_names for each in tables):
                 raise SqlError("42704", f"constraint {name} does not exist")
             deferrable = any(key.name == name and key.deferrable for each in tables for key in each.foreign_keys)
+            deferrable |= any(index.name == name and index.deferrable for each in tables for index in each.indexes)
             if statement.deferred and not deferrable:
                 raise SqlError("42809", f"constraint {name} is not deferrable", hint="declare it DEFERRABLE")
         modes = {**state.modes.deferred_constraints, **dict.fromkeys(statement.names, statement.deferred)}

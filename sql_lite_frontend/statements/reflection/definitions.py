@@ -11,7 +11,17 @@ from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.statements.reflection.objects import Catalog
 from argosy.sql.statements.sql_text import format_literal, format_type, quote_identifier
-from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
+from argosy.sql.storage.descriptors import (
+    FIRST_EXPRESSION,
+    Check,
+    Column,
+    ForeignKey,
+    Index,
+    Sequence,
+    Table,
+    View,
+    constraint_timing,
+)
 
 
 def object_statements(name: str, catalog: Catalog, script: bool = False) -> list[str]:
@@ -78,7 +88,8 @@ def add_constraint(table: Table, constraint: Check | ForeignKey | Index) -> str:
 
 
 def _can_be_constraint(index: Index) -> bool:
-    return index.unique and index.is_plain and not (index.descending or index.included or index.nulls_not_distinct)
+    has_options = index.descending or index.included or index.nulls_not_distinct
+    return index.declared_unique and index.is_plain and not has_options
 
 
 def _constraint(table: Table, constraint: Check | ForeignKey | Index) -> str:
@@ -86,7 +97,7 @@ def _constraint(table: Table, constraint: Check | ForeignKey | Index) -> str:
         case Check():
             body = f"CHECK {constraint.text}"
         case Index():
-            body = f"UNIQUE ({_column_list(table, constraint.columns)})"
+            body = f"UNIQUE ({_column_list(table, constraint.columns)}){constraint_timing(constraint)}"
         case ForeignKey():
             body = foreign_key_text(table, constraint)
     return f"CONSTRAINT {quote_identifier(constraint.name)} {body}"
@@ -100,7 +111,7 @@ def foreign_key_text(table: Table, key: ForeignKey) -> str:
     parts += ["MATCH FULL"] * key.match_full
     actions = (("DELETE", key.on_delete), ("UPDATE", key.on_update))
     parts += [f"ON {event} {action.upper()}" for event, action in actions if action != "no action"]
-    return " ".join(parts + ["DEFERRABLE"] * key.deferrable + ["INITIALLY DEFERRED"] * key.initially_deferred)
+    return " ".join(parts) + constraint_timing(key)
 
 
 def _column_definition(table: Table, column: Column, catalog: Catalog, script: bool) -> str:
@@ -140,7 +151,8 @@ def _index_statement(table: Table, index: Index) -> str:
         + " DESC" * (offset in index.descending)
         for offset, each in enumerate(index.columns)
     )
-    head = f"CREATE {'UNIQUE ' * index.unique}INDEX {quote_identifier(index.name)} ON {quote_identifier(table.name)}"
+    kind = "UNIQUE INDEX" if index.declared_unique else "INDEX"
+    head = f"CREATE {kind} {quote_identifier(index.name)} ON {quote_identifier(table.name)}"
     included = f" INCLUDE ({_column_list(table, index.included)})" if index.included else ""
     included += " NULLS NOT DISTINCT" * index.nulls_not_distinct
     return f"{head} ({', '.join(keys)}){included}{index.predicate and f' WHERE {index.predicate}'}"

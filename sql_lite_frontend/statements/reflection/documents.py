@@ -100,7 +100,7 @@ def _index(table: Table, index: Index) -> Document:
         "keys": keys,
         "include": _names(table, index.included),
         "where": index.predicate or None,
-        "unique": index.unique,
+        "unique": index.declared_unique,
         "constraint": index.constraint,
         "building": index.building,
         "comment": index.comment or None,

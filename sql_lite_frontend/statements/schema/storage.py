@@ -6,6 +6,7 @@ from dataclasses import replace
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.generation.keys import retire_keys
+from argosy.sql.executor.references.uniqueness import find_duplicates
 from argosy.sql.executor.write_buffer import get_values
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner.plan import table_fields
@@ -58,10 +59,14 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
     encoder, entry_values = IndexEncoder(table, index), compile_entries(table, index, index.source_columns)
 
     def add_entries(rows: Rows) -> Coro[None]:
-        entries = unique_entries(table, encoder, entry_values(rows))
+        values = entry_values(rows)
+        entries = unique_entries(table, encoder, values)
         if index.unique and (taken := next(filter(None, (yield from get_values(transaction, list(entries)))), None)):
             raise duplicate_key_error(table, index, taken)
         transaction.write_many(entries)
+        unchecked = encoder.unique_values(values) if index.deferral else ()
+        if duplicates := (yield from find_duplicates(table, index, unchecked, transaction)):
+            raise duplicate_key_error(table, index, next(iter(duplicates.values())))
 
     fields = table_fields(table)
     yield from context.for_each_batch(table, [fields[each] for each in index.source_columns], add_entries)

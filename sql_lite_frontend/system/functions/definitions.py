@@ -24,6 +24,8 @@ _INDEX_METHOD_PROPERTIES = {
     "can_order": True, "can_unique": True, "can_multi_col": True, "can_exclude": False, "can_include": True,
 }  # fmt: skip
 
+_OPERATOR_CLASSES = (*builtins.OPERATOR_CLASSES.values(), *builtins.PATTERN_CLASSES.values())
+
 
 def find_relation(context: SystemContext, name_or_oid: str | int, kinds: str = "rvSi") -> Relation | None:
     """Return the relation if it is of one of `kinds`, or else None. Raises 42P01 for a name that does not exist."""
@@ -180,8 +182,8 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "pg_function_is_visible": _builtin_visibility(builtins.functions),
     "pg_operator_is_visible": _builtin_visibility(builtins.operators),
     "pg_collation_is_visible": _builtin_visibility(builtins.COLLATIONS.values),
-    "pg_opclass_is_visible": _builtin_visibility(lambda: [oid for oid, _ in builtins.OPERATOR_CLASSES.values()]),
-    "pg_opfamily_is_visible": _builtin_visibility(lambda: [oid for _, oid in builtins.OPERATOR_CLASSES.values()]),
+    "pg_opclass_is_visible": _builtin_visibility(lambda: [each[0] for each in _OPERATOR_CLASSES]),
+    "pg_opfamily_is_visible": _builtin_visibility(lambda: [each[1] for each in _OPERATOR_CLASSES]),
     "pg_relation_is_publishable": partial(_relation_property, lambda relation: relation.is_writable),
     "pg_relation_filenode": partial(
         _relation_property, lambda relation: None if relation.kind == "v" else relation.oid

@@ -20,7 +20,7 @@ from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import named_enums
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
-from argosy.sql.storage.descriptors import FIRST_EXPRESSION, ForeignKey, Index
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION, ForeignKey, Index, constraint_timing
 from argosy.sql.system.objects import Attribute, Constraint, Relation
 from argosy.sql.system.printing.expressions import (
     BOOL,
@@ -82,7 +82,9 @@ def constraint_definition(constraint: Constraint, style: Style = PLAIN) -> str:
     source, table = constraint.source, constraint.table
     if isinstance(source, Index):
         words = "PRIMARY KEY" if source.is_primary else "UNIQUE" + _nulls(source)
-        return f"{words} ({_column_list(table, constraint.columns)}){_included(table, source)}"
+        return (
+            f"{words} ({_column_list(table, constraint.columns)}){_included(table, source)}{constraint_timing(source)}"
+        )
     text = (
         _foreign_key(constraint, style)
         if isinstance(source, ForeignKey)
@@ -103,7 +105,7 @@ def _foreign_key(constraint: Constraint, style: Style) -> str:
     parts += ["MATCH FULL"] * key.match_full
     actions = ("UPDATE", key.on_update), ("DELETE", key.on_delete)
     parts += [f"ON {event} {action.upper()}" for event, action in actions if action != "no action"]
-    return " ".join(parts + ["DEFERRABLE"] * key.deferrable + ["INITIALLY DEFERRED"] * key.initially_deferred)
+    return " ".join(parts) + constraint_timing(key)
 
 
 def _column_list(table: Relation, numbers: Iterable[int]) -> str:
@@ -154,7 +156,7 @@ def index_definition(relation: Relation, style: Style = PLAIN) -> str:
     ordered = ", ".join(key + " DESC" * (offset in index.descending) for offset, key in enumerate(keys))
     target = table.text(style.qualified or not style.pretty)
     where = index.predicate and f" WHERE {print_expression(table, index.predicate, style, BOOL).text}"
-    head = f"CREATE {'UNIQUE ' * index.unique}INDEX {quote_name(relation.name)}"
+    head = f"CREATE {'UNIQUE ' * index.declared_unique}INDEX {quote_name(relation.name)}"
     return (
         f"{head} ON {target} USING {index.method or 'btree'} ({ordered}){_included(table, index)}{_nulls(index)}{where}"
     )

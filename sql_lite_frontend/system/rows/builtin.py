@@ -94,11 +94,17 @@ def _operator_classes(_: SystemContext) -> Iterator[Row]:
             oid=oid, opcmethod=builtins.BTREE_OID, opcname=f"{name.removeprefix('any')}_ops", opcnamespace=NAMESPACE,
             opcowner=OWNER_OID, opcfamily=family, opcintype=OIDS[name], opcdefault=True,
         )  # fmt: skip
+    for name, (oid, family, kind) in builtins.PATTERN_CLASSES.items():
+        yield dict(
+            oid=oid, opcmethod=builtins.BTREE_OID, opcname=name, opcnamespace=NAMESPACE, opcowner=OWNER_OID,
+            opcfamily=family, opcintype=OIDS[kind], opcdefault=False,
+        )  # fmt: skip
 
 
 @rows_of("pg_opfamily")
 def _operator_families(_: SystemContext) -> Iterator[Row]:
     names = {family: name.removeprefix("any") for name, (_, family) in builtins.OPERATOR_CLASSES.items()}
+    names |= {2095: "text_pattern", 2097: "bpchar_pattern"}
     for oid, name in (names | {434: "datetime", 1970: "float", 1974: "network", 1976: "integer"}).items():
         yield dict(
             oid=oid, opfmethod=builtins.BTREE_OID, opfname=f"{name}_ops", opfnamespace=NAMESPACE, opfowner=OWNER_OID

@@ -1,6 +1,7 @@
 """The tables of pg_catalog that describe relations, their columns and their constraints."""
 
 from collections.abc import Iterator
+from itertools import zip_longest
 from typing import Any
 
 from argosy.sql.base.arrays import Array, vector
@@ -106,11 +107,12 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
             ]
             yield dict(
                 indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
-                indisunique=index.unique, indisprimary=index.is_primary, indimmediate=True, indisready=True,
+                indisunique=index.declared_unique, indisprimary=index.is_primary, indimmediate=not index.deferrable,
+                indisready=True,
                 indisvalid=not index.building, indislive=True, indnullsnotdistinct=index.nulls_not_distinct,
                 indkey=vector(numbers),
                 indcollation=vector([find_type(oid).collation for oid in types]),
-                indclass=vector([operator_class(oid) for oid in types]),
+                indclass=vector([operator_class(*pair) for pair in zip_longest(types, index.operator_classes)]),
                 indoption=vector([DESCENDING * (offset in index.descending) for offset in range(len(types))]),
                 indexprs=node_tree("KEYS", each.oid) if index.expressions else None,
                 indpred=node_tree("PREDICATE", each.oid) if index.predicate else None,
@@ -128,9 +130,10 @@ def _constraints(context: SystemContext) -> Iterator[Row]:
             conislocal=True, connoinherit=each.kind != "c", conkey=Array(columns) if columns else None,
             conbin=node_tree("CHECK", each.oid) if each.kind == "c" else None,
         )  # fmt: skip
+        if each.kind != "c":
+            row.update(condeferrable=source.deferrable, condeferred=source.initially_deferred)
         if each.kind == "f":
             row.update(
-                condeferrable=source.deferrable, condeferred=source.initially_deferred,
                 confrelid=each.parent.oid if each.parent else 0, confkey=Array(each.parent_columns),
                 confupdtype=ACTION_CODES[source.on_update], confdeltype=ACTION_CODES[source.on_delete],
                 confmatchtype="f" if source.match_full else "s",

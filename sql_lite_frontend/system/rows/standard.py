@@ -206,8 +206,8 @@ def _constraints(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.constraints.values():
         yield dict(
             _constraint(context, each), constraint_type=CONSTRAINT_TYPES[each.kind], enforced="YES",
-            is_deferrable=_yes(each.kind == "f" and each.source.deferrable),
-            initially_deferred=_yes(each.kind == "f" and each.source.initially_deferred),
+            is_deferrable=_yes(each.kind != "c" and each.source.deferrable),
+            initially_deferred=_yes(each.kind != "c" and each.source.initially_deferred),
             nulls_distinct="YES" if each.kind == "u" else None,
         )  # fmt: skip
     yield from _not_null_constraints(context)

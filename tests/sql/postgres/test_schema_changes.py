@@ -42,7 +42,7 @@ def test_script(pg, section):
     [
         ("CREATE TABLE u (a int) PARTITION BY RANGE (a)", "PARTITION BY"),
         ("CREATE TABLE u (a int) INHERITS (t)", "INHERITS"),
-        ("CREATE TABLE u (a int UNIQUE DEFERRABLE)", "deferrable"),
+        ("CREATE TABLE u (a int PRIMARY KEY DEFERRABLE)", "deferrable"),
         ("CREATE TABLE u (a int, EXCLUDE (a WITH =))", "exclusion"),
         ('CREATE TABLE u (a text COLLATE "de_DE")', "de_DE"),
         ("CREATE UNIQUE INDEX ON t USING gist (a)", "gist"),

@@ -51,17 +51,17 @@ def create_index(translator: Translator, node: Node) -> tuple[Any, str]:
         location,
         "nulls_not_distinct" in node and "unique" in node,
         method,
-        classes if method and any(classes) else (),
+        classes if any(classes) else (),
     )
     return statement, "CREATE INDEX"
 
 
 def _operator_class(node: Node, method: str, location: int) -> str:
-    """Return the operator class of a key, which may be empty. That of an index without entries cannot matter."""
+    """Return the operator class of a key, or the empty string for the default one."""
     name = strings(node["opclass"])[-1] if "opclass" in node else ""
     if name and not method and name not in OPERATOR_CLASSES:
         raise unsupported(f'operator class "{name}"', location)
-    return name
+    return name if method or "_pattern_" in name else ""
 
 
 def _key(translator: Translator, node: Node, tokens: Tokens) -> IndexKey:

@@ -119,8 +119,8 @@ class TableElements:
         keys, indexes = [[each.name for each in self._key]], []
         for index in self._indexes:
             names = [each.name for each in index.columns]
-            if index.name or index.nulls_not_distinct or names not in keys:
-                keys.append(names)
+            if index.name or index.nulls_not_distinct or index.deferral or names not in keys:
+                keys += [] if index.deferral else [names]
                 indexes.append(index)
         constraints = tuple(indexes), tuple(self._checks), tuple(self._references)
         return ast.CreateTable(table, tuple(self.columns), self._key, False, *constraints, self._key_name)
@@ -142,11 +142,12 @@ class TableElements:
             case "CONSTR_FOREIGN":
                 self._references.append(self._reference(node, own_columns, location))
             case "CONSTR_UNIQUE":
-                key = _key_columns(node, own_columns, location)
-                self._indexes.append(ast.IndexDef(name, key, True, location, "nulls_not_distinct" in node))
+                key, deferral = _key_columns(node, own_columns, location), _deferral(node, location)
+                self._indexes.append(ast.IndexDef(name, key, True, location, "nulls_not_distinct" in node, deferral))
             case "CONSTR_PRIMARY":
                 if self._key:
                     raise SqlError("42P16", "multiple primary keys for a table are not allowed", location)
+                require_immediate(node, location)
                 self._key_name, self._key = name, _key_columns(node, own_columns, location)
             case _:
                 raise unsupported("an exclusion constraint", location)
@@ -154,9 +155,7 @@ class TableElements:
     def _reference(self, node: Node, own_columns: Columns, location: int) -> ast.ForeignKeyDef:
         if "fk_del_set_cols" in node:
             raise unsupported("a column list in ON DELETE", location)
-        deferred = node.get("initdeferred", False)
-        if deferred and not node.get("deferrable", True):
-            raise SqlError("42601", "constraint declared INITIALLY DEFERRED must be DEFERRABLE", location)
+        deferral = _deferral(node, location)
         return ast.ForeignKeyDef(
             node.get("conname", ""),
             own_columns or columns(node["fk_attrs"], location),
@@ -165,8 +164,8 @@ class TableElements:
             ACTIONS[node["fk_del_action"]],
             ACTIONS[node["fk_upd_action"]],
             node["fk_matchtype"] == "f",
-            deferred or node.get("deferrable", False),
-            deferred,
+            bool(deferral),
+            deferral == "deferred",
         )
 
     def _add_column(self, node: Node, tokens: Tokens) -> None:
@@ -224,13 +223,19 @@ def _with_timing(translator: Translator, nodes: list[Node]) -> list[Node]:
 
 def _key_columns(node: Node, own_columns: Columns, location: int) -> Columns:
     """Return the columns of a PRIMARY KEY or UNIQUE constraint. Its INCLUDE list cannot change a result."""
-    require_immediate(node, location)
     if "indexname" in node:
         raise unsupported("USING INDEX in CREATE TABLE", location)
     return own_columns or columns(node["keys"], location)
 
 
+def _deferral(node: Node, location: int) -> str:
+    """Return `deferred` or `immediate` for a deferrable constraint, and otherwise the empty string. Raises 42601."""
+    if node.get("initdeferred") and not node.get("deferrable", True):
+        raise SqlError("42601", "constraint declared INITIALLY DEFERRED must be DEFERRABLE", location)
+    return "deferred" if node.get("initdeferred") else "immediate" if node.get("deferrable") else ""
+
+
 def require_immediate(node: Node, location: int) -> None:
-    """Raise 0A000 if a key is deferrable. Its index has no room for two rows with the same value."""
-    if node.get("deferrable") or node.get("initdeferred"):
-        raise unsupported("a deferrable PRIMARY KEY or UNIQUE constraint", location, "leave out DEFERRABLE")
+    """Raise 0A000 if a key is deferrable, although its index has no room for two rows with the same value."""
+    if _deferral(node, location):
+        raise unsupported("a deferrable PRIMARY KEY or USING INDEX constraint", location, "leave out DEFERRABLE")

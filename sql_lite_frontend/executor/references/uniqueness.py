@@ -1,0 +1,76 @@
+"""Deferrable UNIQUE constraints.
+
+The index of such a constraint is stored like one that is not unique, so a transaction can hold duplicates for a while.
+Each write reads the span of the entries with its values. That finds the duplicates, and makes two transactions that
+write the same values conflict. Only the values that have a duplicate are looked up again at the commit.
+"""
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from argosy.node.base.coroutine import Coro, Gather
+from argosy.sql.base.limits import LOOKUP_SPANS
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.write_buffer import WriteBuffer, unique_violation
+from argosy.sql.storage.catalog import Index, Table, all_tables
+from argosy.sql.storage.index_entries import IndexEncoder
+from argosy.sql.storage.long_keys import head_of, prefix_span
+from argosy.txn.client.transaction import KvTransaction
+
+
+class UniqueCheck(NamedTuple):
+    """Encoded values that several rows had. The ids stay the same if the transaction renames or rewrites the table."""
+
+    table_id: int
+    index_id: int
+    values: Collection[bytes]
+
+
+def find_duplicates(
+    table: Table, index: Index, values: Collection[bytes], transaction: KvTransaction
+) -> Coro[dict[bytes, bytes]]:
+    """Map each of the encoded `values` that several rows have to one of their index entries."""
+    encoder, distinct, found = IndexEncoder(table, index), list(dict.fromkeys(values)), dict[bytes, bytes]()
+
+    def look_up(value: bytes) -> Coro[None]:
+        prefix = encoder.prefix + value
+        if head_of(prefix) is None:
+            entries = yield from transaction.scan(*prefix_span(prefix), 2)
+        else:  # The bucket of a long key also holds other values.
+            bucket = yield from transaction.scan(*prefix_span(prefix))
+            pairs = zip(bucket, encoder.full_keys(bucket), strict=True)
+            entries = [entry for entry, key in pairs if key.startswith(prefix)]
+        if len(entries) > 1:
+            found[value] = entries[0][1]
+
+    for start in range(0, len(distinct), LOOKUP_SPANS):
+        yield from Gather(tuple(map(look_up, distinct[start : start + LOOKUP_SPANS])))
+    return {each: found[each] for each in distinct if each in found}
+
+
+def check_written(table: Table, buffer: WriteBuffer, state: TransactionState) -> Coro[None]:
+    """Check the entries of a flushed buffer. Raises 23505, unless the constraint is deferred."""
+    for index, values in buffer.unchecked.items():
+        waiting = yield from _check(table, index, values, state, at_commit=False)
+        state.deferred_checks.extend(waiting)
+
+
+def check_again(checks: list[UniqueCheck], state: TransactionState, at_commit: bool) -> Coro[list[UniqueCheck]]:
+    """Run the deferred checks that are due, and return the others. Raises 23505."""
+    waiting: list[UniqueCheck] = []
+    for table in (yield from all_tables(state.transaction)):
+        for index in table.indexes:
+            if values := [value for each in checks if each[:2] == (table.id, index.id) for value in each.values]:
+                waiting += yield from _check(table, index, values, state, at_commit)
+    return waiting
+
+
+def _check(
+    table: Table, index: Index, values: Collection[bytes], state: TransactionState, at_commit: bool
+) -> Coro[list[UniqueCheck]]:
+    duplicates = yield from find_duplicates(table, index, values, state.transaction)
+    if not duplicates:
+        return []
+    if at_commit or not state.modes.defers(index.name, index.initially_deferred):
+        raise unique_violation(table, index, next(iter(duplicates.values())))
+    return [UniqueCheck(table.id, index.id, tuple(duplicates))]

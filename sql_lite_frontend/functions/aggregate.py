@@ -206,6 +206,7 @@ AGGREGATES: dict[str, Callable[..., Count]] = {
     "avg": Average,
     "min": Min,
     "max": Max,
+    "any_value": Min,
     "bool_and": Min,
     "bool_or": Max,
     "group_concat": StringAgg,
@@ -256,7 +257,8 @@ def aggregate_type(name: str, argument: Type) -> Type | None:
     """Return the result type of an aggregate, or None if it does not accept the argument type."""
     if name == "count":
         return Type.INTEGER
-    if name in ("min", "max", "mode", "percentile_disc") or (name in ("sum", "avg") and argument is Type.INTERVAL):
+    picks_one = name in ("min", "max", "any_value", "mode", "percentile_disc")
+    if picks_one or (name in ("sum", "avg") and argument is Type.INTERVAL):
         return argument
     if (style := JSON_ARRAY_AGGREGATES.get(name) or JSON_OBJECT_AGGREGATES.get(name)) is not None:
         return STYLES[style][0]

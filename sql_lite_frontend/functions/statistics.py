@@ -3,6 +3,7 @@
 import math
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
@@ -71,9 +72,12 @@ def _discrete(pairs: list[tuple[Any, float]]) -> Any:
 
 
 # The percentiles receive sorted pairs of a value and the fraction, and `mode` receives sorted values.
+PERCENTILES: dict[str, Callable[[list[Any]], Any]] = {
+    "percentile_cont": lambda pairs: _interpolate([each for each, _ in pairs], _fraction(pairs)),
+    "percentile_disc": _discrete,
+}
 ORDERED_SET_AGGREGATES: dict[str, Callable[[], Count]] = {
-    "percentile_cont": lambda: Collector(lambda pairs: _interpolate([each for each, _ in pairs], _fraction(pairs))),
-    "percentile_disc": lambda: Collector(_discrete),
+    **{name: partial(Collector, finish) for name, finish in PERCENTILES.items()},
     "mode": lambda: Collector(lambda values: Counter(values).most_common(1)[0][0]),
 }
 

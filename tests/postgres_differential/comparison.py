@@ -12,6 +12,7 @@ from tests.postgres_differential.values import KINDS, Statement
 NUMERIC, TIME = KINDS["numeric"].oid, KINDS["time"].oid
 _ARRAYS = {kind.oid for name, kind in KINDS.items() if name.endswith("[]")}
 _FLOATS = {KINDS["float4"].oid: "!f", KINDS["float8"].oid: "!d"}
+_PADDED = {1042, 1014}  # bpchar and its array
 _ROWS_SHOWN = 12
 
 
@@ -102,6 +103,8 @@ def _documented_value(sent: str, ours: Answer, theirs: Answer, version: int) -> 
         return "numeric"
     if ours.state == "42883" and "inet" in ours.message:
         return "inet"
+    if ours.types == theirs.types and set(ours.types) & _PADDED and re.search(r"coalesce|CASE|\|\|", sent):
+        return "bpchar without a length"
     if "json_strip_nulls" in sent and re.fullmatch(r"-0|\de-?\d", text):
         return "json"
     if version < 160000 and " ^ " in sent and ours.types == theirs.types == (NUMERIC,):

@@ -26,7 +26,7 @@ GROUP_AGGREGATES = [
     "<array_agg|jsonb_agg>(DISTINCT <@int4|@text>)",
     "string_agg(DISTINCT <text>, ',')",
     "count(DISTINCT (<S>, <int2>))",
-    "<percentile_disc|percentile_cont>(<0|0.5|0.25|1>) WITHIN GROUP (ORDER BY <int2>)",
+    "<percentile_disc|percentile_cont>(<0|0.5|0.25|1|ARRAY[0.75, NULL, 0]>) WITHIN GROUP (ORDER BY <int2>)",
 ]
 _POSITIONAL = ["row_number()", "ntile(<1|2|3>)", "<lag|lead>(<S>)", "<lag|lead>(<S>, <0|2|-1>, <S>)"]
 _POSITIONAL += ["<first_value|last_value>(<A>)", "nth_value(<A>, 2)"]

@@ -1,15 +1,23 @@
 """The accumulators of the aggregates whose results are particular to PostgreSQL."""
 
+from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Context, Decimal
+from fractions import Fraction
+from math import ceil, floor
 from typing import Any
 
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.postgres.arithmetic import divide_numeric, scale_of
 from argosy.sql.functions.postgres.mathematics import round_numeric
 from argosy.sql.functions.signature import check_length, check_text_length
+from argosy.sql.functions.statistics import PERCENTILES
 
+FRACTIONS_MAX = 101  # Each one takes a pass over the group.
 _EXACT = Context(prec=5 * NUMERIC_PLACES_MAX)
 _ROOT = Context(prec=80, rounding=ROUND_HALF_UP)
 
@@ -52,6 +60,21 @@ class ExactVariance(Count):
         spread = _EXACT.subtract(_EXACT.multiply(self._squares, self.total), _EXACT.multiply(self._sum, self._sum))
         variance = divide_numeric(spread, Decimal(divisor)) if spread else Decimal()
         return round_numeric(_ROOT.sqrt(variance), scale_of(variance)) if self._stddev else variance
+
+
+def interpolate_intervals(pairs: list[tuple[Interval, float]]) -> Interval:
+    """Return `percentile_cont` of sorted pairs of an interval and the fraction."""
+    position = PERCENTILES["percentile_cont"]([(index, fraction) for index, (_, fraction) in enumerate(pairs)])
+    low, high = pairs[floor(position)][0], pairs[ceil(position)][0]
+    distance = add_intervals(high, scale(low.parts, Fraction(-1)))
+    return add_intervals(low, scale(distance.parts, Fraction(position % 1)))
+
+
+def for_each_fraction(percentile: Callable[[list[Any]], Any], pairs: list[tuple[Any, Array]]) -> Array:
+    """Return the percentiles of sorted pairs of a value and an array of fractions."""
+    if len(pairs[0][1].items) > FRACTIONS_MAX:
+        raise SqlError("54000", f"a percentile takes at most {FRACTIONS_MAX} fractions")
+    return pairs[0][1].map(lambda fraction: percentile([(value, fraction) for value, _ in pairs]))
 
 
 def join_bytes(pairs: list[tuple[bytes, bytes]]) -> bytes:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, tzinfo
 from functools import partial
 from math import isfinite
-from typing import Any
+from typing import Any, cast
 
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, element_declared, format_json
@@ -19,7 +19,7 @@ from argosy.sql.functions.library import json_paths, json_values
 from argosy.sql.functions.library.json_paths import MISSING, TextStep
 from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.postgres.shared import share, shared
-from argosy.sql.functions.signature import check_text_length
+from argosy.sql.functions.signature import check_length, check_text_length
 
 
 def json_encoder(info: Any, zone: tzinfo = UTC) -> Callable[[Any], str]:
@@ -130,6 +130,40 @@ def _set_lax(text: Any, keys: Any, value: Any, create: Any = True, treatment: An
     if treatment == "raise_exception":
         raise SqlError("22004", "JSON value must not be null")
     raise SqlError("22023", "null_value_treatment must be delete_key, return_target, use_json_null or raise_exception")
+
+
+def assign_member(text: str | None, value: str | None, *steps: str | int | None) -> str:
+    """Evaluate `SET document[step]… = value`, which creates the missing containers and pads arrays with null."""
+    if None in steps:
+        raise SqlError("22004", "jsonb subscript in assignment must not be null")
+    path = [str(each) for each in steps]
+    root = [load(text) if text is not None else [] if isinstance(steps[0], int) else {}]
+    parent, key = cast(Any, root), cast(Any, 0)
+    for position, step in enumerate(path, 1):
+        if parent[key] is MISSING:
+            parent[key] = [] if json_paths.slot([], TextStep(step)) is not MISSING else {}
+        parent = parent[key]
+        key = _assigned_slot(parent, step, position)
+    parent[key] = load(value or json_text.NULL)
+    return json_values.canonical(root[0])
+
+
+def _assigned_slot(container: Any, step: str, position: int) -> Any:
+    """Return the key or the index for a step, and add it with the value MISSING if it is new."""
+    if isinstance(container, dict):
+        container.setdefault(step, MISSING)
+        return step
+    if not isinstance(container, list):
+        raise SqlError("22023", "cannot replace existing key", hint="the path leads into a scalar value")
+    index = json_paths.slot(container, TextStep(step))
+    if index is MISSING:
+        raise SqlError("22P02", f'path element at position {position} is not an integer: "{step[:40]}"')
+    if index < 0:
+        raise SqlError("22023", f"path element at position {position} is out of range: {step}")
+    if index >= len(container):
+        check_length(index * len("null, ") * position)
+        container += [*[None] * (index - len(container)), MISSING]
+    return index
 
 
 def _is_json(text: str, shape: str) -> bool:

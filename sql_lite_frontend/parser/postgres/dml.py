@@ -4,11 +4,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.expression.casts import cast, unqualified
+from argosy.sql.parser.postgres.expression.casts import unqualified
 from argosy.sql.parser.postgres.expression.operators import is_scalar_subquery
 from argosy.sql.parser.postgres.from_clause import from_clause
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, call, rule, unsupported, unwrap
@@ -18,8 +17,6 @@ from argosy.sql.parser.query.lowering import check_collation, subquery_columns
 
 _OVERRIDING = {"OVERRIDING_SYSTEM_VALUE": "system", "OVERRIDING_USER_VALUE": "user"}
 _PLAIN_VALUES_FIELDS = {"valuesLists", "limitOption", "op"}
-
-_SUBSCRIPT = ColumnType(Type.INTEGER, declared="INT4")
 
 
 def _insert(translator: Translator, fields: Node) -> ast.Insert:
@@ -99,13 +96,13 @@ def _assign_element(translator: Translator, node: Node, value: Any, assignments:
     if any(each is None or each.get("is_slice") for each in steps) or isinstance(value, ast.Default):
         _target(translator, node)  # It raises the error.
     column = ast.Column("", node["ResTarget"]["name"], translator.location(node), POSTGRES)
-    numbers = (cast(translator.expression(each["uidx"]), _SUBSCRIPT, column.location) for each in steps)
-    subscripts = call("array", tuple(numbers), column.location)
+    subscripts = translator.expressions(each["uidx"] for each in steps)
+    parts = (ast.Constant(len(steps), Type.INTEGER), *subscripts, value)
     for position, (other, earlier) in enumerate(assignments):
         if other.name == column.name and isinstance(earlier, ast.Call) and earlier.name == "set elements":
-            assignments[position] = other, replace(earlier, arguments=(*earlier.arguments, subscripts, value))
+            assignments[position] = other, replace(earlier, arguments=(*earlier.arguments, *parts))
             return
-    assignments.append((column, call("set elements", (column, subscripts, value), column.location)))
+    assignments.append((column, call("set elements", (column, *parts), column.location)))
 
 
 def _assigned_row(translator: Translator, source: Node, width: int) -> tuple[Any, ...]:

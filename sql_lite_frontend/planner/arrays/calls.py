@@ -1,6 +1,6 @@
 """Binding of array constructors, subscripts, operators and functions."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -11,6 +11,7 @@ from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.arrays import elements, shapes, text
+from argosy.sql.functions.postgres.documents import assign_member
 from argosy.sql.planner.arrays.operands import (
     INT4,
     computed_once,
@@ -153,12 +154,33 @@ def _slice(args: Arguments, site: Site) -> Expression:
     return _call("slice", (array, *_subscripts(args[1:], site)), result, shapes.take_slice, True)
 
 
+def _assignments(parts: Arguments) -> Iterator[tuple[Arguments, Expression]]:
+    """Yield the subscripts and the value of each assignment. In `parts`, the number of its subscripts precedes them."""
+    while parts:
+        assert isinstance(parts[0], Constant), "the translator counts the subscripts"
+        end = parts[0].value + 1
+        yield parts[1:end], parts[end]
+        parts = parts[end + 1 :]
+
+
+def _set_members(document: Expression, parts: Arguments, site: Site) -> Expression:
+    jsonb = named_type("jsonb").info
+    for steps, value in _assignments(parts):
+        path = (coerce(each, INT4.info if each.type is Type.INTEGER else TEXT, Mode.IMPLICIT, site) for each in steps)
+        document = _call("set_member", (document, site.assign(value, jsonb), *path), jsonb, assign_member, False)
+    return document
+
+
 @form("set elements")
 def _set_elements(args: Arguments, site: Site) -> Expression:
-    """Bind the new value of `a` in `SET a[i] = x, …`, given `a` and pairs of an array of subscripts and a value."""
-    array, site = _subscripted(args[0], site), replace(site, name="an assignment to an element")
+    """Bind the new value of `a` in `SET a[i] = x, …`, given `a` and the parts that `_assignments` reads."""
+    site = replace(site, name="an assignment to an element")
+    if args[0].type is Type.JSONB:
+        return _set_members(args[0], args[1:], site)
+    array = _subscripted(args[0], site)
     element, parts = element_of(array), [array]
-    for subscripts, value in zip(args[1::2], args[2::2], strict=True):
+    for steps, value in _assignments(args[1:]):
+        subscripts = bind_postgres_call("array", _subscripts(steps, site), site)
         parts += subscripts, site.assign(value, ColumnType(element.type, declared=element.declared))
     return _call("set_elements", tuple(parts), TypeInfo(array.type, True, array.declared), shapes.set_elements, False)
 

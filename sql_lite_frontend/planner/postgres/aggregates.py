@@ -13,11 +13,18 @@ from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.enums import is_enum, label_position
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
-from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Operation, walk
 from argosy.sql.functions.accumulators import Collector
 from argosy.sql.functions.aggregate import JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES, WIDE_SUM
-from argosy.sql.functions.postgres.aggregates import ExactVariance, WideSum, join_bytes, join_members
-from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS
+from argosy.sql.functions.postgres.aggregates import (
+    ExactVariance,
+    WideSum,
+    for_each_fraction,
+    interpolate_intervals,
+    join_bytes,
+    join_members,
+)
+from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, PERCENTILES, REGRESSIONS
 from argosy.sql.planner.binding.coercion import strict, to_client_type
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
@@ -28,6 +35,7 @@ from argosy.sql.planner.postgres.registry import Arguments, Mode, Site
 # result, and optionally `separator` and `accumulator`, as in `plan.Aggregate`.
 Register = Callable[..., Expression]
 _TEXT, _BYTEA, _BOOL, _INT8, _NUMERIC, _FLOAT8 = map(named_type, ("text", "bytea", "bool", "int8", "numeric", "float8"))
+FRACTIONS_PAIR = "pair with fractions"  # the input of a percentile that has an array of fractions
 # Whether each is over the population, and whether it is a standard deviation.
 _SPREADS = {
     **dict.fromkeys(("variance", "var_samp"), (False, False)),
@@ -58,6 +66,12 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     kind = type_of(value)
     if name == "count":
         return register(name, bare(value), _INT8.info)
+    if name == "any_value":
+        return register("min", value, TypeInfo(value.type, True, value.declared))
+    if any(isinstance(each, Operation) and each.name == FRACTIONS_PAIR for each in walk(value)):
+        return _percentiles(value, register, name)
+    if name == "percentile_cont" and value.type is Type.INTERVAL:
+        return register(name, value, kind.info, accumulator=partial(Collector, interpolate_intervals))
     if name in ("min", "max", "mode", "percentile_disc"):
         if value.type in JSON_TYPES:
             return None
@@ -72,6 +86,19 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name in ("sum", "avg") and value.type in (Type.INTERVAL, Type.TIME):
         return register(name, implicit(value, named_type("interval"), site), named_type("interval").info)
     return _bind_numeric(value, register, site) if value.type in NUMBER_TYPES else None
+
+
+def _percentiles(value: Expression, register: Register, name: str) -> Expression | None:
+    """Bind a percentile with an array of fractions."""
+    if name == "percentile_disc" and not value.type.element:
+        one, result = PERCENTILES[name], TypeInfo(value.type.array, True, value.declared)
+    elif name == "percentile_cont" and value.type is Type.INTERVAL:
+        one, result = interpolate_intervals, named_type("interval[]").info
+    elif name == "percentile_cont" and value.type in NUMBER_TYPES:
+        one, result = PERCENTILES[name], named_type("float8[]").info
+    else:
+        return None
+    return register(name, value, result, accumulator=partial(Collector, partial(for_each_fraction, one)))
 
 
 def _by_label_order(value: Expression, register: Register, name: str) -> Expression:

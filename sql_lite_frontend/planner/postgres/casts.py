@@ -202,4 +202,7 @@ def unify(values: Sequence[Expression], site: Site) -> tuple[tuple[Expression, .
     target = common_type(values, site).info
     if len({(each.type, each.declared) for each in values}) == 1 and values[0].type is target.type:
         return tuple(values), target._replace(declared=values[0].declared)
+    modifiers = {each.declared for each in values if each.type is not Type.NULL}
+    if len(modifiers) == 1 and padded_length(declared := modifiers.pop()):  # A NULL needs no padding.
+        target = target._replace(declared=declared)
     return tuple(coerce(each, target, Mode.IMPLICIT, site) for each in values), target

@@ -21,6 +21,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_source
 from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, transaction_time
 from argosy.sql.planner.binding.coercion import strict
+from argosy.sql.planner.postgres.aggregates import FRACTIONS_PAIR
 from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call
 from argosy.sql.planner.postgres.casts import (
     TEXT,
@@ -105,9 +106,10 @@ def _pg_typeof(args: Arguments, site: Site) -> Expression | None:
 
 @form("pair")
 def _pair(args: Arguments, site: Site) -> Expression:
-    """Bind the input of an aggregate of a value and a number."""
-    value, number = resolve_unknown(args[0]), implicit(args[1], named_type("float8"), site)
-    return replace(strict("pair", (value, number), value.type, lambda *both: both), declared=value.declared)
+    """Bind the input of an aggregate of a value and a number. A percentile can also take an array of numbers."""
+    name, kind = (FRACTIONS_PAIR, "float8[]") if args[1].type.element else ("pair", "float8")
+    value, number = resolve_unknown(args[0]), implicit(args[1], named_type(kind), site)
+    return replace(strict(name, (value, number), value.type, lambda *both: both), declared=value.declared)
 
 
 @form("row_key")

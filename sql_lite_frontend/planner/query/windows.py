@@ -173,8 +173,6 @@ class WindowPlanner:
             arguments = [self._integer(values[0], name, call.location)]
         elif name in ("lag", "lead"):
             value, offset, default = values + [Constant(1, Type.INTEGER), Constant(None, Type.NULL)][len(values) - 1 :]
-            if site is not None and len(values) < 3 and value.type not in (Type.NULL, Type.UNKNOWN):
-                default = Constant(None, value.type, value.declared)  # This keeps the length of char(n).
             (value, default), _ = unify_types((value, default), call.location, name, site)
             arguments = [self._input(value), self._integer(offset, name, call.location), self._input(default)]
         else:

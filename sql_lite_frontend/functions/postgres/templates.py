@@ -69,7 +69,7 @@ def _cells(form: _Template, value: Decimal) -> list[str]:
     """Return the character for each digit pattern and for the point. One that is left blank is empty."""
     digits, _, decimals = f"{value.copy_abs():f}".partition(".")
     point = ["."] * ("." in form.codes)
-    if len(digits) > len(form.whole) or value.is_infinite():
+    if len(digits) > len(form.whole):
         return [*"#" * len(form.whole), *point, *"#" * len(form.fraction)]
     if "FM" in form.codes:
         decimals = decimals.rstrip("0").ljust(len(form.fraction.rstrip("9")), "0")
@@ -108,7 +108,7 @@ def _format_fixed(form: _Template, value: Decimal, has_signed_zero: bool) -> str
             position += 1
         elif code == ",":
             text += "," if position and cells[position - 1] not in ("", ".") else blank
-        elif code == "TH" and not (is_negative or "." in form.codes or "#" in cells):
+        elif code == "TH" and value.is_finite() and not (is_negative or "." in form.codes or "#" in cells):
             suffix = ordinal_suffix(int(value))
             text += suffix if spelling.islower() else suffix.upper()
         else:
@@ -127,8 +127,9 @@ def _to_char(precision: int, value: Decimal | float, template: str) -> str:
     if "EEEE" in form.codes:
         return _format_scientific(form, number)
     if precision:
-        width = len(f"{abs(value):.0f}")
-        places = 0 if number.is_nan() else max(0, min(len(form.fraction), precision - width))
+        width = len(f"{number.copy_abs():.0f}")
+        is_word = not number.is_finite() and width <= len(form.whole)
+        places = 0 if is_word else max(0, min(len(form.fraction), precision - width))
         number = Decimal(f"{value:.{places + form.shift}f}")
         form = _with_places(form, places, keeps_point=places > 0 or width > len(form.whole))
     return _format_fixed(form, number, bool(precision))

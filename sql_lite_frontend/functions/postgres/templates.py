@@ -7,7 +7,7 @@ from functools import lru_cache, partial
 from math import isfinite
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.numbers import fit_precision
+from argosy.sql.base.postgres.numbers import read_numeric
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.library.templates import TEMPLATE_CHARS_MAX, check_template, ordinal_suffix
 from argosy.sql.functions.postgres.registry import define
@@ -181,8 +181,9 @@ def _to_number(text: str, template: str) -> Decimal | None:
             rest = rest[len(spelling) :]
     if not digits.strip("."):
         raise SqlError("22P02", f'invalid input syntax for type numeric: "{text[:80]}"')
-    places = len(digits.partition(".")[2])
-    return fit_precision(len(form.whole) + places, places, Decimal("-" * is_negative + digits))
+    if len(digits.partition(".")[0].lstrip("0")) > len(form.whole):
+        raise SqlError("22003", "numeric field overflow", hint="add digits to the template")
+    return read_numeric("-" * is_negative + digits)
 
 
 for _kind, _precision in (("int4", 0), ("int8", 0), ("numeric", 0), ("float4", 6), ("float8", 15)):

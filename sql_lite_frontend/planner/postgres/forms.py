@@ -11,7 +11,7 @@ from argosy.sql.base.enums import is_reference
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_encoder
 from argosy.sql.base.postgres.types import named_type
-from argosy.sql.base.system.named_oid import named_oid
+from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
@@ -116,7 +116,11 @@ def _pair(args: Arguments, site: Site) -> Expression:
 def _row_key(args: Arguments, _: Site) -> Expression:
     """Bind the row in `count(DISTINCT (a, b))`, as bytes that are equal for equal rows."""
     values = tuple(in_sort_order(resolve_unknown(each)) for each in args)
-    return Operation("row_key", values, Type.BLOB, False, lambda *row: encode_tuple(row), strict=False)
+    return Operation("row_key", values, Type.BLOB, False, _encode_row, strict=False)
+
+
+def _encode_row(*values: Any) -> bytes:
+    return encode_tuple(int(each) if isinstance(each, NamedOid) else each for each in values)
 
 
 @form("pg_input_is_valid")

@@ -77,6 +77,7 @@ def _bind_default(column: Column, default: Any, text: str, location: int) -> tup
     context = PlanContext({}, (), {}, plan_query)
     binder = ClauseBinder(context, Scope()).binder
     site = None if postgres_source(text) is None else binder.site("DEFAULT", location)
+    column = column if site is None else replace(column, not_null=False)  # PostgreSQL allows NOT NULL DEFAULT NULL.
     value = coerce_default(column, binder.bind(resolve_default(default, column.declared)), location, site)
     return value, not context.extra_params
 

@@ -24,7 +24,7 @@ _INDEX_METHOD_PROPERTIES = {
     "can_order": True, "can_unique": True, "can_multi_col": True, "can_exclude": False, "can_include": True,
 }  # fmt: skip
 
-_OPERATOR_CLASSES = (*builtins.OPERATOR_CLASSES.values(), *builtins.PATTERN_CLASSES.values())
+_OPERATOR_CLASSES = [*builtins.OPERATOR_CLASSES.values(), *(each[:2] for each in builtins.PATTERN_CLASSES.values())]
 
 
 def find_relation(context: SystemContext, name_or_oid: str | int, kinds: str = "rvSi") -> Relation | None:

@@ -210,7 +210,7 @@ def _checked_length(text: str) -> str:
 
 def _with_parameters(text: str, references: dict[Reference, Value]) -> str:
     """Return the text with $1, $2 and so on in place of the references, which are in order."""
-    parts, position = [], 0
+    parts, position = list[str](), 0
     for number, (start, end, _) in enumerate(references, 1):
         parts += text[position:start], f" ${number} "
         position = end

@@ -11,7 +11,8 @@ from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.removal import drop
 from argosy.sql.statements.types.enums import drop_enums
 from argosy.sql.statements.types.extensions import drop_extensions
-from argosy.sql.storage.catalog import Table, View, all_enums, all_extensions, all_sequences, all_tables, all_views
+from argosy.sql.storage.catalog import all_enums, all_extensions, all_sequences, all_tables, all_views
+from argosy.sql.storage.descriptors import Sequence, Table, View
 
 
 def empty_schema(context: SchemaContext, statement: changes.EmptySchema) -> Coro[None]:
@@ -20,7 +21,9 @@ def empty_schema(context: SchemaContext, statement: changes.EmptySchema) -> Coro
     tables, views = (yield from all_tables(transaction)), (yield from all_views(transaction))
     enums = tuple(each.name for each in (yield from all_enums(transaction)))
     if statement.mode != "cascade":
-        names = [*(each.name for each in (*tables, *views, *(yield from all_sequences(transaction)))), *enums]
+        sequences = yield from all_sequences(transaction)
+        relations: list[Table | View | Sequence] = [*tables, *views, *sequences]
+        names = [*(each.name for each in relations), *enums]
         if names and statement.mode == "create":
             raise SqlError("42P06", 'schema "public" already exists')
         if names:

@@ -209,6 +209,7 @@ def main(seeds, *addresses):
     counts = Counter()
     for seed in range(*map(int, seeds.split(":"))):
         Run(seed, etcd, gateways, counts).run()
+        print(f"seed {seed}: no difference", flush=True)
     print(*(f"{count:>8} {name}" for name, count in counts.most_common()), sep="\n")
 
 

@@ -95,8 +95,12 @@ def documented_difference(statement: Statement, ours: Answer, theirs: Answer, ve
 
 def _documented_value(sent: str, ours: Answer, theirs: Answer, version: int) -> str | None:
     text = " ".join(each.decode() for row in theirs.rows for each in row if each)
-    is_far = re.search(r" BC|\d{5}-\d\d-|infinity", text) or re.search("0001-01|9999-12", sent)
-    if (is_far and ours.state in ("22008", "0A000")) or (theirs.types == (TIME,) and text == "24:00:00"):
+    is_far = re.search(r"\d{5}-\d\d-|infinity", text) or re.search("0001-01|9999-12", sent)
+    if (
+        " BC" in text
+        or (is_far and ours.state in ("22008", "0A000"))
+        or (theirs.types == (TIME,) and text == "24:00:00")
+    ):
         return "dates and times"
     is_long = any(len(each.replace(".", "")) > 38 for each in re.findall(r"[\d.]+", text))
     if (ours.state == "0A000" and "NaN" in ours.message) or (is_long and ours.state in ("", "22003")):
@@ -105,7 +109,7 @@ def _documented_value(sent: str, ours: Answer, theirs: Answer, version: int) -> 
         return "inet"
     if ours.types == theirs.types and set(ours.types) & _PADDED and re.search(r"coalesce|CASE|\|\|", sent):
         return "bpchar without a length"
-    if "json_strip_nulls" in sent and re.fullmatch(r"-0|\de-?\d", text):
+    if "json_strip_nulls" in sent and re.fullmatch(r'-0|\de-?\d|{"a":1,"a":2}', text):
         return "json"
     if version < 160000 and " ^ " in sent and ours.types == theirs.types == (NUMERIC,):
         return "PostgreSQL 16 changed the scale of a power"

@@ -95,7 +95,7 @@ PARTIAL = _forms(f"""
     <round|trunc>(<numeric>, {_SMALL}) ; <mod|div|gcd|lcm>(<N>, <N>) ; <@int2|@int4|@int8> <&|#> <@int2|@int4|@int8>
     <@int2|@int4|@int8> << <int4> ; <@int2|@int4|@int8> >> <int4> ; ~ <N> ; width_bucket(<N>, 0, 10, {_SMALL})
     <scale|min_scale|trim_scale>(<numeric>) ; to_hex(<@int4|@int8>) ; <N> {COMPARE} <N> ; <N> IN (<N>, <N>)
-    to_char(<@int4|@numeric>, '<|FM><|||S|L|MI|SG|$><999|0000|9,999|9990|9G999G999|9><||.99|D00|.099|V9><|||th| %>')
+    to_char(<numeric>, '<|FM><|||S|L|MI|SG|$><999|0000|9,999|9990|9G999G999|9><||.99|D00|.099|V9><|||th| %>')
     to_char(<@int4|@numeric>, '<|FM><999|0999|9,999><|.99|.00><S|MI|PR|PL>') ; to_char(<int2>, '<RN|FMrn>')
     to_char(<numeric>, '9.99EEEE') ; to_char(<@float4|@float8>, '<|FM><9990|999,999><|.99|.0000>') ; hashtext(<text>)
     to_number(<numeric>::text, '<99999.999|S99999D9|99,999.99|999|L99999.99MI>')

@@ -135,6 +135,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/base/*",
         "sql_lite_frontend/functions/*",
         "sql_lite_frontend/planner/binding/site.py",
+        "sql_lite_frontend/planner/check_constraints.py",
+        "sql_lite_frontend/planner/stored/moments.py",
         "sql_lite_frontend/planner/postgres/*",
         "sql_lite_frontend/executor/spill/codec.py",
         "sql_lite_frontend/executor/transaction_state.py",

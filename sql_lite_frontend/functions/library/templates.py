@@ -144,8 +144,8 @@ def _format_number(value: Decimal | float, template: str) -> str:
     return parts["before"] + text + "." * bool(parts["point"]) + decimals + parts["after"]
 
 
-_READABLE = ("YYYY", "YY", "MM", "DD", "DDD", "HH24", "HH12", "HH", "MI", "SS", "MS", "US")
-_READABLE += ("IYYY", "IW", "ID", "J", *(f"FF{places}" for places in range(1, 7)))
+_FRACTIONS = ("US", "MS", *(f"FF{places}" for places in range(1, 7)))
+_READABLE = ("YYYY", "YY", "MM", "DD", "DDD", "IYYY", "IW", "ID", "HH24", "HH12", "HH", "MI", "SS", *_FRACTIONS)
 _SEPARATOR = r"[\W_]?+"
 # What the patterns match that are neither a number of a fixed width nor a word.
 _READ_FORMS = {
@@ -158,7 +158,7 @@ _READ_FORMS = {
 
 @lru_cache(PATTERN_CACHE_SIZE)
 def _compile_reader(template: str) -> tuple[re.Pattern[str], list[str]]:
-    regex, names = "", []
+    regex, names = "", list[str]()
     for token in _PATTERNS.token.finditer(check_template(template)):
         name = (token["code"] or "").upper()
         if not name:
@@ -198,7 +198,7 @@ def _assemble(fields: dict[str, str]) -> datetime:
     month = MONTH_NUMBERS[month_name.lower()] if month_name else number("MM", 1)
     hour = number("HH24", number("HH12", number("HH")))
     hour = hour % 12 + {"am": 0, "pm": 12}[half.lower()] if half else hour
-    fraction = next((fields[name] for name in ("US", "MS", *(f"FF{n}" for n in range(1, 7))) if name in fields), "")
+    fraction = next((fields[name] for name in _FRACTIONS if name in fields), "")
     day = date(year, month, number("DD", 1)) + timedelta(days=number("DDD", 1) - 1)
     if "IYYY" in fields:
         day = date.fromisocalendar(number("IYYY"), 1, 1) + timedelta(number("ID", 1) - 1, weeks=number("IW", 1) - 1)

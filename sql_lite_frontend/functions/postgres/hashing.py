@@ -28,7 +28,7 @@ def _hash_text(text: str) -> int:
     a, b, c = (a + x) & _MASK, (b + y) & _MASK, (c + (z << 8)) & _MASK
     for bits in (14, 11, 25, 16, 4, 14, 24):
         a, b, c = b, ((c ^ b) - _rotate(b, bits)) & _MASK, a
-    return b - (b >> 31 << 32)
+    return int(b - (b >> 31 << 32))
 
 
 define("hashtext", "text", "int4", _hash_text)

@@ -22,8 +22,8 @@ def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
     from argosy.sql.parser.postgres.schema.tokens import tokens_of
 
     for start, end, word, _ in reversed(tokens_of(source)):
-        if word.startswith("'") and (literal := source[start + 1 : end - 1]) in literals:
-            source = f"{source[:start]}'{write_timestamptz(zone, read_timestamptz(zone, literal))}'{source[end:]}"
+        if word.startswith("'") and (quoted := source[start + 1 : end - 1]) in literals:
+            source = f"{source[:start]}'{write_timestamptz(zone, read_timestamptz(zone, quoted))}'{source[end:]}"
     return embed_postgres(source, text.startswith("("))
 
 

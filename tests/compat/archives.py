@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 import argosy
-from tests.compat import dataset, dataset7
+from tests.compat import dataset, dataset7, dataset8
 from tests.compat.cluster import NODES, Cluster
 
 HERE = Path(__file__).resolve().parent
@@ -64,6 +64,7 @@ def _write_embedded(folder: Path, killed: bool) -> None:
 
 def _embedded_session(folder: Path, killed: bool) -> None:
     with argosy.open(folder) as db:
+        dataset8.write(db)
         dataset7.write(db)
         dataset.write(db)
         if killed:
@@ -80,6 +81,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
             cluster.retry("split", key)
         cluster.wait_until_replicated()
         with argosy.connect(cluster.address) as db:
+            dataset8.write(db)
             dataset7.write(db)
             dataset.write(db)
             statuses = cluster.stop(*NODES, how=signal.SIGKILL if killed else signal.SIGTERM)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import argosy
 from argosy import dbapi
+from tests.compat import dataset8
 
 FIXTURE = Path(__file__).with_name("backup1")
 
@@ -21,3 +22,12 @@ def test_format_1_restores(tmp_path):
             ("pear",),
             ("plum",),
         ]
+
+
+def test_etcd_keys_and_postgres_objects_survive_a_restore(tmp_path):
+    with argosy.open(tmp_path / "source") as db:
+        dataset8.write(db)
+        db.backup(tmp_path / "backup", throttle=False)
+    argosy.restore(tmp_path / "backup", tmp_path / "restored")
+    with argosy.open(tmp_path / "restored") as db:
+        dataset8.verify(db, has_lease=False)

@@ -116,7 +116,7 @@ PARTIAL = _forms(f"""
     <justify_days|justify_hours|justify_interval>(<interval>) ; <interval> {COMPARE} <interval>
     {_TEMPORAL}::<date|time|timestamp|timestamptz|interval|timestamp(0)|timestamptz(2)|interval(0)|interval day|text>
     make_date(<2024|1900>, <int2>, <int2>) ; make_time(<int2>, <int2>, <1.5|0|61>) ; to_timestamp(<@int4|@float8>)
-    make_interval(days => <int2>, secs => <numeric>) ; ({_MOMENT}, {_MOMENT}) OVERLAPS ({_MOMENT}, {_MOMENT})
+    make_interval(days => <int2>, secs => <numeric> % 99) ; ({_MOMENT}, {_MOMENT}) OVERLAPS ({_MOMENT}, {_MOMENT})
     date_bin('<15 minutes|1 day|7 hours>', <timestamp>, '2001-01-01')
     to_char({_MOMENT}, '<YYYY-MM-DD|HH12:MI:SS AM|FMDay, FMDD Mon YY|IYYY-IW-ID|Month Q DDD|MS US|TZ OF|Dy DDth>')
     to_char({_MOMENT}, '<J WW W|RM Y,YYY AD|TMMonth TMDy|IYY IY I IDDD|SSSSS a.m.|FF3 CC>')

@@ -43,6 +43,9 @@ def json_encoder(info: Any, zone: tzinfo = UTC) -> Callable[[Any], str]:
 
 def _part(kind: Type, text: str, path: Sequence[Any], as_text: bool) -> str | None:
     part = json_values.part_at(kind, text, path, as_text)
+    if kind is Type.JSON and part is not None and ("\\" in text or part == "0"):  # json keeps escapes and -0.
+        source = json_paths.source_text(text, path)
+        part = part if as_text and source.startswith('"') else source
     if as_text and part and "\0" in part:
         raise SqlError("22P05", "unsupported Unicode escape sequence", hint="\\u0000 cannot be converted to text")
     return part

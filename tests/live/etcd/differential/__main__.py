@@ -117,8 +117,8 @@ class Run:
 
     def call(self, path, request):
         """Compare one unary call, and return etcd's answer."""
-        if path == "kv/compaction":  # A compaction overtakes the events that etcd has not sent yet.
-            self.catch_up()
+        if path == "kv/compaction":
+            self.prepare_compaction()
         as_json, revisions = self.generator.chance(JSON_SHARE), self.revisions
         ours = self.rng.choice(self.gateways).call(path, revisions.to_ours(request), as_json)
         theirs = self.etcd.call(path, request, as_json)
@@ -133,6 +133,18 @@ class Run:
             self.compacted = request["revision"]
         self.counts[theirs.get("message", path)] += 1
         return theirs
+
+    def prepare_compaction(self):
+        """Wait until no watch is behind, or etcd would cancel it, even if it has no event to get.
+
+        etcd serves all watches that start in the past together, so one that is created last shows when it has.
+        """
+        self.catch_up()
+        if self.compacted < (latest := self.revisions.theirs[-1]):
+            probe = WatchStream(self.etcd)
+            probe.create(EVERYTHING | {"start_revision": latest})
+            probe.receive()
+            probe.close()
 
     def written_revision(self, path, response):
         if path != "lease/revoke":

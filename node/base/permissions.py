@@ -23,12 +23,14 @@ _USER_NAME: Final = r"[A-Za-z0-9_][A-Za-z0-9_.@-]{0,62}"
 class KeyAccess(NamedTuple):
     """The range keys and [start, end) spans that a request reads, and the (key, value) pairs that it writes.
 
-    A value of None stands for a delete, or for a change that stores no bytes of the sender's choice.
+    A value of None stands for a delete, or for a change that stores no bytes of the sender's choice. `write_spans` are
+    the spans in which the sender must be allowed to write every key.
     """
 
     reads: Sequence[bytes] = ()
     spans: Sequence[tuple[bytes, bytes]] = ()
     writes: Sequence[tuple[bytes, bytes | None]] = ()
+    write_spans: Sequence[tuple[bytes, bytes]] = ()
 
 
 def is_user_name(name: str) -> bool:

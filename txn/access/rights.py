@@ -71,6 +71,9 @@ class Rights:
                 # The cluster deletes the key that an attachment row names, with its own rights.
                 if key.startswith(_ATTACHMENTS) and not (is_attachable(value) and self.writable.has_key(value)):
                     return f"attach {_describe(value)} to a lease"
+        for start, end in access.write_spans:
+            if not self.writable.has_span(start, end):
+                return f"write {_describe_span(start, end)}"
         for key in access.reads:
             if not self.readable.has_key(key):
                 return f"read {_describe(key)}"

@@ -105,8 +105,8 @@ class PauseWrites(RangeQuery, Message, frozen=True, tag=Tag.PAUSE_WRITES):
         require(0 < self.seconds <= PAUSE_SECONDS_MAX, f"a pause can last at most {PAUSE_SECONDS_MAX} seconds")
 
     def key_access(self) -> KeyAccess:
-        """Return the span as a read, and its start as a write."""
-        return KeyAccess((), ((self.start, self.end),), ((self.start, None),))
+        """Return the span as written, because only a user who may write a key may delay its other writers."""
+        return KeyAccess(write_spans=((self.start, self.end),))
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the span begins in [start, end)."""

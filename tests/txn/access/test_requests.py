@@ -165,6 +165,14 @@ def test_requests_for_keys_need_a_role_that_covers_them():
         assert node.permitted(ProxyRequest(2, 1, 1, codec.encode(message))) == users, message
 
 
+def test_a_pause_needs_write_access_to_its_whole_span():
+    user = User("mixed", 1, (Grant("read"), Grant("write", "prefix", b"app/")))
+    node = Node(AccessRules(1, True, (user,), 1))
+    for end, is_permitted in ((b"app/z", True), (b"app0", True), (b"app0\x00", False), (b"\xff", False)):
+        pause = make("PauseWrites", ETCD_SPACE + b"app/", ETCD_SPACE + end, 1, 0.1)
+        assert bool(node.admit("mixed", pause)) == is_permitted, end
+
+
 @pytest.mark.parametrize("name", sorted(name for name, each in CLASSES.items() if each.permission != "keys"))
 def test_other_messages_need_an_admin_or_a_node(name):
     message_class = CLASSES[name]

@@ -38,7 +38,7 @@ def _pause(router: Router, message: PauseWrites) -> Coro[None]:
     for _ in range(PAUSED_RANGES_MAX):
         try:
             yield from router.call(message.start, message, RPC_TIMEOUT_SECONDS)
-        except RequestRejected:  # A pause needs write access, which the transaction itself may not need.
+        except RequestRejected:  # A pause needs write access to its whole span, unlike the transaction itself.
             return
         descriptor = router.range_cache.find(message.start)
         if descriptor is None or descriptor.end >= message.end:

@@ -59,6 +59,7 @@ Limitations
 
 Modules
 -------
+- `arrays`: the conversion of arrays to lists.
 - `connection`: `Connection` and `Cursor`.
 - `directories`: the data directories that connections have open.
 - `errors`: the exception classes, and the mapping from SQLSTATE codes to them.

@@ -1,4 +1,4 @@
-"""The kinds of quoting beyond plain strings and double-quoted names, shared by the parser and the shell's splitter."""
+"""The quoting of names and strings, and the unusual kinds that the parser and the shell's splitter both read."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -19,6 +19,7 @@ _TOKEN = re.compile(
     rf"|(?P<open>['\"`]|{ESCAPE_STRING_START})",
     re.DOTALL,
 )
+_PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*")
 _COMMENT_DELIMITER = re.compile(r"/\*|\*/")
 _ESCAPED_LETTERS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t"}
 _ESCAPE = re.compile(
@@ -75,6 +76,21 @@ def find_quoted(text: str) -> Iterator[Quoted]:
                 position = end + len(token)
             case "dollars" | "open":
                 raise unterminated(start)
+
+
+def quote_text(text: str) -> str:
+    """Return a string literal."""
+    return "'" + text.replace("'", "''") + "'"
+
+
+def quote_identifier(name: str) -> str:
+    """Quote a name. Generated SQL quotes every name, because it may be a keyword in this release or a later one."""
+    return '"' + name.replace('"', '""') + '"'
+
+
+def quote_unless_plain(name: str) -> str:
+    """Quote a name unless it is a plain word in lowercase. A keyword is not quoted."""
+    return name if _PLAIN_NAME.fullmatch(name) else quote_identifier(name)
 
 
 def comment_end(text: str, start: int) -> int:

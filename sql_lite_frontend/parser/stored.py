@@ -8,13 +8,14 @@ import re
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_text
 
 _EMBEDDED = re.compile(r"(\(\s*)?postgres\s*\(\s*'((?:[^']|'')*+)'\s*\)(?(1)\s*\))", re.IGNORECASE)
 
 
 def embed_postgres(source: str, bracketed: bool = False) -> str:
     """Return the stored form of PostgreSQL text. A CHECK and a generated column are stored in parentheses."""
-    text = "postgres('" + source.replace("'", "''") + "')"
+    text = f"postgres({quote_text(source)})"
     return f"({text})" if bracketed else text
 
 

@@ -7,6 +7,7 @@ binding/               the type rules of casts, operators and functions
 select.py              SELECT, VALUES and set operations
 subquery.py            subqueries in expressions, and the planning context
 postgres/              the type rules of PostgreSQL's dialect
+arrays/                those of its arrays
 sets/                  set-returning functions and LATERAL
 dml.py                 INSERT, UPDATE and DELETE
 with_writes.py         those statements inside WITH

@@ -19,11 +19,6 @@ from argosy.sql.storage.catalog import Column
 _MAY_NEED_ESCAPE = re.compile(r"[^ -\[\]-~]")  # A backslash, or anything but printable ASCII.
 
 
-def quote_identifier(name: str) -> str:
-    """Quote a name. Every name is quoted, because it may be a keyword in this release or a later one."""
-    return '"' + name.replace('"', '""') + '"'
-
-
 def format_literal(value: Any) -> str:
     """Return a constant expression that stores exactly `value` in a column of its type."""
     if value is None:

@@ -7,9 +7,9 @@ from hypothesis import HealthCheck, settings
 
 import argosy
 from argosy import dbapi
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.executor.scan import SpanScan
 from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.statements.sql_text import quote_identifier
 from tests.sql.support.sync_session import open_session
 
 BATCH_LIMITS = (

@@ -22,13 +22,13 @@ from argosy.txn.etcd.members import publish_url, read_urls
 from argosy.txn.etcd.model import RangeRequest
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.protocol.errors import ArgosyError
+from argosy.txn.requests.etcd import ETCD_SPACE_END
 
 VERSION: Final = "3.5.0"  # Clients choose paths and features by the version.
 QUERY_SECONDS: Final = 3.0
 FRESH_SECONDS: Final = 0.1
 POLL_SECONDS: Final = 1.0
 LEADERLESS_SECONDS: Final = 4.0  # longer than an election
-_ETCD_SPACE_END: Final = bytes([ETCD_SPACE[0] + 1])
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,11 +99,11 @@ class Cluster:
     def _size(self) -> Coro[int]:
         size = 0
         key: bytes | None = ETCD_SPACE
-        while key is not None and key < _ETCD_SPACE_END:
+        while key is not None and key < ETCD_SPACE_END:
             page = yield from self._router.call_pd(admin.ListRanges(key, RANGES_PER_LOOKUP_MAX), QUERY_SECONDS)
             if type(page) is not admin.ListRangesResponse:
                 break
-            size += sum(each.size for each in page.ranges if each.descriptor.start < _ETCD_SPACE_END)
+            size += sum(each.size for each in page.ranges if each.descriptor.start < ETCD_SPACE_END)
             key = page.resume_key
         return size
 

@@ -11,12 +11,12 @@ from typing import Any
 from uuid import UUID
 
 from argosy.sql.base import temporal
-from argosy.sql.base.arrays import DIMENSIONS_MAX, ELEMENTS_MAX, Array, element_declared, too_many_elements
+from argosy.sql.base.arrays import DIMENSIONS_MAX, ELEMENTS_MAX, Array, too_many_elements
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.interval import DAY_MICROS, Interval
 from argosy.sql.base.postgres.encodings import UTF8, Encoding, decode_text, encode_text
-from argosy.sql.base.postgres.text import text_decoder, text_encoder
+from argosy.sql.base.postgres.text import element_info, text_decoder, text_encoder
 from argosy.sql.base.postgres.types import pg_type_of
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.base.values import MICROSECOND
@@ -49,11 +49,6 @@ def _number_format(info: TypeInfo) -> struct.Struct:
     """Return the layout of an integer or a float. All other integer types are identifiers, which have no sign."""
     pg_type = pg_type_of(info)
     return struct.Struct(_NUMBER_FORMATS.get(pg_type.name, "!Q" if pg_type.length == 8 else "!I"))
-
-
-def _element_info(info: TypeInfo) -> TypeInfo | None:
-    element = info.type.element
-    return None if element is None else TypeInfo(element, True, element_declared(info.declared))
 
 
 # -- encoding ------------------------------------------------------------------------------------------------------
@@ -105,7 +100,8 @@ _ENCODERS: dict[Type, Encoder] = {
 @lru_cache(256)
 def binary_encoder(info: TypeInfo, encoding: Encoding = UTF8) -> Encoder:
     """Return the function that encodes a value of this type. It raises 22P05 for text that `encoding` cannot hold."""
-    if (element := _element_info(info)) is not None:
+    if info.type.element is not None:
+        element = element_info(info)
         return partial(_encode_array, pg_type_of(element).oid, binary_encoder(element, encoding))
     name = pg_type_of(info).name
     if name == "inet":
@@ -200,7 +196,8 @@ _DECODERS: dict[Type, Decoder] = {
 
 
 def _unchecked_decoder(info: TypeInfo, encoding: Encoding) -> Decoder:
-    if (element := _element_info(info)) is not None:
+    if info.type.element is not None:
+        element = element_info(info)
         return partial(_decode_array, pg_type_of(element).oid, binary_decoder(element, encoding))
     if info.type in (Type.INTEGER, Type.REAL):
         unpack = _number_format(info).unpack

@@ -99,7 +99,8 @@ _DECODERS: dict[Type, Decoder] = {
 }
 
 
-def _element_info(info: Any) -> TypeInfo:
+def element_info(info: Any) -> TypeInfo:
+    """Return the type of an array's elements."""
     return TypeInfo(info.type.element, True, arrays.element_declared(info.declared))
 
 
@@ -108,7 +109,7 @@ def text_encoder(info: Any, zone: tzinfo = UTC) -> Encoder:
     if info.declared in arrays.VECTOR_ELEMENTS:
         return arrays.format_vector
     if info.type.element:
-        return partial(arrays.format_array, write=text_encoder(_element_info(info), zone))
+        return partial(arrays.format_array, write=text_encoder(element_info(info), zone))
     if info.type is Type.TIMESTAMPTZ:
         return partial(dates.write_timestamptz, zone)
     if info.declared == "FLOAT4":
@@ -125,7 +126,7 @@ def text_decoder(info: Any, zone: tzinfo = UTC) -> Decoder:
     """
     if info.type.element:
         parse = arrays.parse_vector if info.declared in arrays.VECTOR_ELEMENTS else arrays.parse_array
-        return partial(parse, read=text_decoder(_element_info(info), zone))
+        return partial(parse, read=text_decoder(element_info(info), zone))
     name, read = pg_type_of(info).sql_name, _DECODERS.get(info.type, _read_text)
     if info.type is Type.INTEGER:
         read = partial(numbers.read_integer, name) if name in numbers.INTEGER_BITS else numbers.read_oid

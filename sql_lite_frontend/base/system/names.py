@@ -3,6 +3,7 @@
 import re
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
 from argosy.sql.base.limits import NAME_BYTES_MAX
 
 # The keywords that PostgreSQL does not accept as a name everywhere, with the catcode of pg_get_keywords.
@@ -29,19 +30,13 @@ KEYWORDS = {
     for category, words in (("R", _RESERVED), ("T", _TYPE_OR_FUNCTION_NAMES), ("C", _COLUMN_NAMES))
     for word in words.split()
 }
-_PLAIN = re.compile(r"[a-z_][a-z0-9_]*")
 _PART = r'\s*+("(?:[^"]|"")++"|[^".\s]++)\s*+'
 _QUALIFIED = re.compile(rf"(?:(?:{_PART}\.)?{_PART}\.)?{_PART}")
 
 
 def quote_name(name: str) -> str:
     """Return a name, in double quotes if it needs them."""
-    return name if _PLAIN.fullmatch(name) and name not in KEYWORDS else '"' + name.replace('"', '""') + '"'
-
-
-def quote_text(text: str) -> str:
-    """Return a string literal."""
-    return "'" + text.replace("'", "''") + "'"
+    return quote_identifier(name) if name in KEYWORDS else quote_unless_plain(name)
 
 
 def parse_name(text: str) -> tuple[str, str]:

@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.planner.stored.defaults import object_name, quoted_name
+from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
 
@@ -207,7 +208,7 @@ class SessionCalls:
         column = next((each for each in table.visible_columns if each.name == column_name), None)
         if column is None:
             raise SqlError("42703", f"column {column_name[:80]} does not exist in table {name}")
-        return f"public.{quoted_name(column.sequence)}" if column.sequence else None
+        return f"public.{quote_unless_plain(column.sequence)}" if column.sequence else None
 
     def set_config(self, name: str, value: str, local: bool) -> str:
         """Change a setting, as SET does, and return its new value."""

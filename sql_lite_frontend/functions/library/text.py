@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.lexical import join_surrogates
+from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import CASTS, to_text
 from argosy.sql.functions.signature import Overloads, Signature, check_length, check_text_length
@@ -97,11 +97,11 @@ def any_type_name(value: tuple[int, Any] | None) -> str:
 
 
 def _quote_text(text: str) -> str:
-    return check_text_length("'" + text.replace("'", "''") + "'")
+    return check_text_length(quote_text(text))
 
 
 def _quote_ident(name: str) -> str:
-    return name if re.fullmatch("[a-z_][a-z0-9_]*", name) else check_text_length('"' + name.replace('"', '""') + '"')
+    return name if (quoted := quote_unless_plain(name)) == name else check_text_length(quoted)
 
 
 def concat_ws(separator: str | None, *texts: str | None) -> str | None:

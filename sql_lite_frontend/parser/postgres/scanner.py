@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import comment_end
 
 SCRIPT_BYTES_MAX = 64 << 20
 SCRIPT_TOKENS_MAX = 1_000_000  # The parse tree takes about 400 bytes for each.
@@ -27,7 +28,6 @@ _TOKEN = re.compile(
     rf"|(?P<dollars>\$(?:[{_LETTER}][{_LETTER}0-9]*+)?\$)|(?P<comment>/\*)|(?P<symbol>::|.)|\Z)",
     re.DOTALL,
 )
-_COMMENT_DELIMITER = re.compile(r"/\*|\*/")
 _SEPARATORS = frozenset((",", ";", "and", "or", "when"))  # The grammar makes a flat list of what these separate.
 
 
@@ -62,12 +62,10 @@ def _spans(text: str, position: int) -> Iterator[tuple[str, int, int]]:
 
 
 def _comment_end(text: str, start: int) -> int:
-    depth = 0
-    for delimiter in _COMMENT_DELIMITER.finditer(text, start):
-        depth += 1 if delimiter[0] == "/*" else -1
-        if not depth:
-            return delimiter.end()
-    return len(text)
+    try:
+        return comment_end(text, start)
+    except SqlError:
+        return len(text)
 
 
 def too_deep(location: int = -1) -> SqlError:

@@ -3,10 +3,10 @@
 Each translation returns the statement and its command tag.
 """
 
-import re
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres import dml
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, rule, strings, unsupported, unwrap
@@ -20,7 +20,6 @@ Translated = tuple[Any, str]
 _ENDINGS = {"COMMIT": "commit", "ROLLBACK": "rollback"}
 _SAVEPOINTS = {"SAVEPOINT": ast.Savepoint, "RELEASE": ast.Release, "ROLLBACK_TO": ast.RollbackTo}
 _NAME_LISTS = ("search_path", "temp_tablespaces")  # settings whose items are names, quoted where necessary
-_PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*")
 # The bits of a DeclareCursorStmt's `options`.
 _BINARY, _SCROLL, _NO_SCROLL, _HOLD = 0x1, 0x2, 0x4, 0x20
 # The options of EXPLAIN that only choose among details of PostgreSQL's own plans.
@@ -87,7 +86,8 @@ def _set(_: Translator, fields: Node) -> Translated:
         return ast.Set(name, None, is_local), "SET"
     if kind == "VAR_SET_VALUE":
         items = [_text(each) for each in fields["args"]]
-        return ast.Set(name, ", ".join(map(_quoted, items) if name in _NAME_LISTS else items), is_local), "SET"
+        value = ", ".join(map(quote_unless_plain, items) if name in _NAME_LISTS else items)
+        return ast.Set(name, value, is_local), "SET"
     if kind != "VAR_SET_MULTI" or name == "transaction snapshot":
         raise unsupported("SET TRANSACTION SNAPSHOT" if kind == "VAR_SET_MULTI" else "SET FROM CURRENT")
     read_only = _is_on(_options(fields["args"]).get("transaction_read_only"))
@@ -96,10 +96,6 @@ def _set(_: Translator, fields: Node) -> Translated:
     if read_only is None:
         return ast.Set("default_transaction_isolation", None, is_local), "SET"
     return ast.Set("default_transaction_read_only", "on" if read_only else "off", is_local), "SET"
-
-
-def _quoted(name: str) -> str:
-    return name if _PLAIN_NAME.fullmatch(name) else '"' + name.replace('"', '""') + '"'
 
 
 def _set_constraints(translator: Translator, fields: Node) -> Translated:

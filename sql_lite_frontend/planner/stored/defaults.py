@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_text, quote_unless_plain
 from argosy.sql.base.types import Type
 from argosy.sql.expression.compiler import Rows, compile_projection
 from argosy.sql.expression.nodes import Expression
@@ -21,7 +22,6 @@ from argosy.sql.storage.catalog import Column, Table
 
 _NAME = r'"(?:[^"]|"")+"|[^".\s]+'
 _QUALIFIED_NAME = re.compile(rf"\s*(?:({_NAME})\s*\.\s*)?({_NAME})\s*")
-_PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*")
 
 
 def object_name(text: str) -> str:
@@ -36,14 +36,9 @@ def _unquote(name: str) -> str:
     return name[1:-1].replace('""', '"') if name.startswith('"') else name.lower()
 
 
-def quoted_name(name: str) -> str:
-    """Return the text for which `object_name` returns `name`."""
-    return name if _PLAIN_NAME.fullmatch(name) else '"' + name.replace('"', '""') + '"'
-
-
 def nextval_text(sequence: str) -> str:
     """Return the default of a column that draws from a sequence."""
-    return "nextval('" + quoted_name(sequence).replace("'", "''") + "')"
+    return f"nextval({quote_text(quote_unless_plain(sequence))})"
 
 
 def nextval_sequence(node: object) -> str:

@@ -48,11 +48,6 @@ def find_table(tables: Mapping[str, Table], name: str) -> Table:
     return tables[name]
 
 
-def quote_name(text: str) -> str:
-    """Quote an identifier for use in a statement."""
-    return '"' + text.replace('"', '""') + '"'
-
-
 def parse_names(text: str) -> list[str]:
     """Parse a comma-separated list of identifiers. Raises `ShellError` if one is invalid."""
     return [parse_name(each) for each in text.split(",")]

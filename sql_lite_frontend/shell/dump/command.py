@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.session.result import translate_errors
 from argosy.sql.session.session import Session
 from argosy.sql.shell.console.arguments import find_table, parse_name_list
@@ -18,7 +19,6 @@ from argosy.sql.shell.dump.outline import Outline, outline_dump
 from argosy.sql.shell.dump.statements import dumped_columns, insert_statements, staging_table_name
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.statements.reflection.objects import read_catalog
-from argosy.sql.statements.sql_text import quote_identifier
 from argosy.sql.storage.catalog import Table, all_enums
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError

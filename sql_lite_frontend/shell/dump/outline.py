@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.enums import EnumType
-from argosy.sql.planner.stored.defaults import default_sequence, quoted_name
+from argosy.sql.base.lexical import quote_unless_plain
+from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.shell.dump.statements import loadable_table, require_loadable
 from argosy.sql.statements.reflection import definitions
 from argosy.sql.statements.reflection.objects import Catalog
@@ -56,11 +57,12 @@ def outline_dump(
     for sequence in sequences:
         position, name = (
             (yield from counters.position(sequence_counter(sequence))),
-            format_literal(quoted_name(sequence.name)),
+            format_literal(quote_unless_plain(sequence.name)),
         )
         if sequence.name in implicit:
             table, column = implicit[sequence.name]
-            name = f"pg_get_serial_sequence({format_literal(quoted_name(table.name))}, {format_literal(column.name)})"
+            table_name = format_literal(quote_unless_plain(table.name))
+            name = f"pg_get_serial_sequence({table_name}, {format_literal(column.name)})"
         if position.used or position.value != sequence.start:
             outline.last.append(f"SELECT setval({name}, {position.value}, {format_literal(position.used)})")
     for view in catalog.in_dependency_order(names):

@@ -8,12 +8,13 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import STATEMENT_BYTES_MAX
 from argosy.sql.base.values import SQL_TYPES, to_text
 from argosy.sql.parser.parser import parse, strip_comments
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.splitter import DUMP_START, Statement, is_complete, read_lines, split_statements
-from argosy.sql.statements.sql_text import format_literal, quote_identifier
+from argosy.sql.statements.sql_text import format_literal
 from argosy.sql.storage.catalog import Column, Table
 
 # With the longest keys in the largest number of indexes, this many rows write 3.3 MB of keys. The limit is 5 MiB.

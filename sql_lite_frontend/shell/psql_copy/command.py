@@ -10,11 +10,11 @@ from pathlib import Path
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import CopyOptions
 from argosy.sql.parser import ast
-from argosy.sql.shell.console.arguments import quote_name
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import lazy_progress
@@ -52,7 +52,8 @@ def copy_rows(context: TransferContext, argument: str, data: CopyData | None = N
 
 def _copy_to(context: TransferContext, copy: Copy, path: Path | None) -> int:
     """Write the rows to a file, which appears only when it is complete, or to the shell's output."""
-    text = copy.query or f"SELECT {', '.join(map(quote_name, copy.columns)) or '*'} FROM {quote_name(copy.table)}"
+    columns = ", ".join(map(quote_identifier, copy.columns)) or "*"
+    text = copy.query or f"SELECT {columns} FROM {quote_identifier(copy.table)}"
     if not isinstance(context.engine.parse(text).statement, ast.Query):
         raise ShellError("only the rows of a table or a query can be copied")
     if path is not None and not path.parent.is_dir():

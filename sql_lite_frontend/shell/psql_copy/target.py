@@ -4,9 +4,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.session.result import translate_errors
-from argosy.sql.shell.console.arguments import find_table, quote_name
+from argosy.sql.shell.console.arguments import find_table
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import Rows
 from argosy.sql.shell.psql_copy.syntax import Copy
@@ -27,9 +28,10 @@ class Target:
     @property
     def insert(self) -> str:
         """The statement that inserts one row."""
-        names = ", ".join(quote_name(each.name) for each in self.columns)
+        names = ", ".join(quote_identifier(each.name) for each in self.columns)
         placeholders = ", ".join("?" * len(self.columns))
-        return f"INSERT INTO {quote_name(self.table.name)} ({names}) OVERRIDING SYSTEM VALUE VALUES ({placeholders})"
+        table = quote_identifier(self.table.name)
+        return f"INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE VALUES ({placeholders})"
 
 
 @dataclass(slots=True)

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from argosy.node.base.terminal import escape_control_chars
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.shell.console.arguments import quote_name
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.columns.formats import ColumnFormat, FormatChooser
 from argosy.sql.shell.transfer.columns.names import LINE_COLUMN, column_names, is_line_column, unused_name
@@ -87,8 +87,8 @@ def key_offset(context: TransferContext, table: Table, options: Options) -> int:
     """Return the number to add to line numbers, so that the keys follow those already in the table."""
     if options.key_offset is not None:
         return options.key_offset
-    key = quote_name(table.column_names(table.primary_key))
-    query = f"SELECT {key} FROM {quote_name(table.name)} ORDER BY {key} DESC LIMIT 1"
+    key = quote_identifier(table.column_names(table.primary_key))
+    query = f"SELECT {key} FROM {quote_identifier(table.name)} ORDER BY {key} DESC LIMIT 1"
     rows = [row for batch in context.batches(context.run(context.session.execute(query))) for row in batch]
     return max(int(rows[0][0]) - max(options.from_line - 1, 0), 0) if rows else 0
 
@@ -105,8 +105,9 @@ def create_table(
         choice = "No column is suitable as a primary key, so the line number is used."
         choice = "The primary key was inferred." if inferred else choice
         notes.append(f"{choice} To choose another, add PRIMARY KEY (COLUMN, …) after the table name.")
-    definitions = "".join(f"  {quote_name(each)} {sql_type},\n" for each, sql_type in types.items())
-    text = f"CREATE TABLE {quote_name(name)} (\n{definitions}  PRIMARY KEY ({', '.join(map(quote_name, key))})\n)"
+    definitions = "".join(f"  {quote_identifier(each)} {sql_type},\n" for each, sql_type in types.items())
+    key_names = ", ".join(map(quote_identifier, key))
+    text = f"CREATE TABLE {quote_identifier(name)} (\n{definitions}  PRIMARY KEY ({key_names})\n)"
     context.run(context.session.execute(text))
     for line in (*f"{text};".split("\n"), *notes, *_type_notes(columns)):
         context.screen.write_error(escape_control_chars(line) + "\n")

@@ -15,9 +15,10 @@ from typing import TextIO
 
 from argosy.node.base.files import sync_file
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.parser import ast
 from argosy.sql.session.result import Result
-from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_name, quote_name, split_word
+from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_name, split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import (
     Formatter,
@@ -79,7 +80,7 @@ def export_rows(context: TransferContext, argument: str) -> None:
 
 def _query_text(context: TransferContext, source: str) -> str:
     """Return the query for a table name or a query. Raises `ShellError` or `SqlError` for anything else."""
-    text = f"SELECT * FROM {quote_name(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
+    text = f"SELECT * FROM {quote_identifier(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
     try:
         statement = context.engine.parse(text).statement
     except SqlError:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
-from argosy.sql.shell.console.arguments import quote_name
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import ProgressBar
@@ -143,10 +143,9 @@ class Loader:
         values = ["DEFAULT" if each is MISSING else "?" for each in rows[0]]
         if "DEFAULT" in values:
             rows = [tuple(each for each in row if each is not MISSING) for row in rows]
-        names = ", ".join(map(quote_name, self._insert_columns))
-        text = (
-            f"INSERT INTO {quote_name(self._table.name)} ({names}) OVERRIDING SYSTEM VALUE VALUES ({', '.join(values)})"
-        )
+        names = ", ".join(map(quote_identifier, self._insert_columns))
+        table = quote_identifier(self._table.name)
+        text = f"INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE VALUES ({', '.join(values)})"
         count: int = self._context.run(self._context.session.execute_many(text, rows))
         return count
 

@@ -6,11 +6,12 @@ from itertools import takewhile
 
 from argosy.sql.base.declared import POSTGRES_SPELLINGS
 from argosy.sql.base.enums import ENUM_SPELLING, EnumType
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.types import Type
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.statements.reflection.objects import Catalog
-from argosy.sql.statements.sql_text import format_literal, format_type, quote_identifier
+from argosy.sql.statements.sql_text import format_literal, format_type
 from argosy.sql.storage.descriptors import (
     FIRST_EXPRESSION,
     Check,

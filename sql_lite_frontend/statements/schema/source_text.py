@@ -2,13 +2,13 @@
 
 from collections.abc import Iterable, Mapping
 
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
 from argosy.sql.parser.postgres.schema.tokens import Token, tokens_of
 from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
-from argosy.sql.statements.sql_text import quote_identifier
 
 Edit = tuple[int, int, str]  # the start and the end of a part of the text, and its replacement
 

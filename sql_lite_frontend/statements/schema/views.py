@@ -12,6 +12,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import load_tables
 from argosy.sql.executor.system.origins import numeric_precisions
@@ -26,7 +27,6 @@ from argosy.sql.planner.stored.views import expand_views, find_nodes, load_views
 from argosy.sql.planner.subquery import PlanContext, QueryPlan
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
-from argosy.sql.statements.sql_text import quote_identifier
 from argosy.sql.storage.catalog import Column, Table, View, all_views
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
 from argosy.sql.storage.key_encoding import view_key

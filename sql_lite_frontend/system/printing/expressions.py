@@ -10,8 +10,9 @@ from typing import Any
 
 from argosy.sql.base.enums import is_enum
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.postgres.text import text_decoder
-from argosy.sql.base.system.names import parse_name, quote_name, quote_text
+from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast

@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
-from argosy.sql.shell.console.arguments import quote_name
 from argosy.sql.shell.script import run_script
 
 ODD_TEXTS = [
@@ -60,7 +60,7 @@ def contents(shell):
     result = []
     for table in shell.catalog.current_tables(None).values():
         indexes = tuple(replace(each, id=0) for each in table.indexes)
-        rows = shell.rows(f"SELECT * FROM {quote_name(table.name)}")
+        rows = shell.rows(f"SELECT * FROM {quote_identifier(table.name)}")
         result.append(
             (replace(table, id=0, storage_id=0, indexes=indexes, next_index_id=0), [repr(row) for row in rows])
         )
@@ -69,7 +69,7 @@ def contents(shell):
 
 def drop_all(shell):
     for name in shell.catalog.current_tables(None):
-        write(shell, f"DROP TABLE {quote_name(name)}")
+        write(shell, f"DROP TABLE {quote_identifier(name)}")
 
 
 def dump_and_load(shell):
@@ -101,8 +101,8 @@ def default_clause(value, kind):
 
 
 def create_random_table(shell, draw, table, constraint_names):
-    table = quote_name(table)
-    columns = [quote_name(each) for each in draw(st.lists(NAMES, min_size=1, max_size=5, unique=True))]
+    table = quote_identifier(table)
+    columns = [quote_identifier(each) for each in draw(st.lists(NAMES, min_size=1, max_size=5, unique=True))]
     kinds = [draw(st.sampled_from(list(VALUES))) for _ in columns]
     some_columns = st.lists(st.sampled_from(columns), min_size=1, max_size=2, unique=True).map(", ".join)
     parts, indexes = [], []
@@ -110,7 +110,7 @@ def create_random_table(shell, draw, table, constraint_names):
         default = default_clause(draw(VALUES[kind]), kind) if draw(st.booleans()) else ""
         parts.append(f"{column} {kind}{draw(st.sampled_from(['', '', ' NOT NULL', ' UNIQUE']))}{default}")
     parts.append(f"PRIMARY KEY ({draw(some_columns)})")
-    for name in map(quote_name, constraint_names):
+    for name in map(quote_identifier, constraint_names):
         text = draw(TEXTS).replace("'", "''")
         condition = f"{draw(st.sampled_from(columns))} IS NULL -- it's\r\n OR /* ; */ length('{text}') >= 0"
         match draw(st.sampled_from(["check", "unique", "INDEX", "UNIQUE INDEX"])):

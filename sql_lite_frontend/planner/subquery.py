@@ -21,7 +21,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
 from argosy.sql.planner.binding.coercion import coerce_operands
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS
-from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.binding.site import Site, postgres_rules
 from argosy.sql.storage.catalog import Table
 
 Tables = Mapping[str, Table | None]
@@ -241,7 +241,7 @@ class ClauseBinder:
             return self._bind_array(root, outer_scope)
         operands = node.test if isinstance(node.test, tuple) else (node.test,)
         site = self._context.site(node.dialect, node.operator, node.location)
-        tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node.location, site)
+        tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node, site)
         kind = "in rows" if width > 1 else node.kind
         holder = self._register_subquery(kind, root, outer_scope, Field("", Type.BOOLEAN, False))
         nullable = any(each.nullable for each in (*tests, *root.fields))
@@ -276,11 +276,13 @@ def _subquery_result(holder: Field | Parameter) -> Operation:
 
 
 def _coerce_in_operands(
-    tests: Sequence[Expression], root: Any, location: int, site: Site | None
+    tests: Sequence[Expression], root: Any, node: ast.Subquery, site: Site | None
 ) -> tuple[tuple[Expression, ...], Any]:
     """Coerce the left operands of IN or ANY and the subquery's columns to comparable types."""
-    pairs = (coerce_operands("IN", test, each, location, site) for test, each in zip(tests, root.fields, strict=True))
-    coerced, cells = zip(*pairs, strict=True)
+    pairs = zip(tests, root.fields, strict=True)
+    coerced, cells = zip(*(coerce_operands("IN", *each, node.location, site) for each in pairs), strict=True)
+    if site is not None and node.kind == "any":  # jsonb and enum values do not compare as their texts do.
+        coerced, cells = (tuple(map(postgres_rules().in_sort_order, each)) for each in (coerced, cells))
     if cells != root.fields:
         fields = (Field(each.name, cell.type, cell.nullable) for each, cell in zip(root.fields, cells, strict=True))
         root = plan.Project(root, cells, tuple(fields))

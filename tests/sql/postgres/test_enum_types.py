@@ -25,18 +25,9 @@ def schema(pg):
     pg(SCHEMA)
 
 
-def outcome(pg, statement):
-    try:
-        rows = pg.answer(statement).texts
-    except SqlError as error:
-        return error.state
-    return ";".join("|".join("NULL" if each is None else each for each in row) for row in rows)
-
-
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_script(pg, section):
-    lines = [line.partition(" => ")[::2] for line in section.strip().splitlines()[1:]]
-    assert [(text, got, wanted) for text, wanted in lines if (got := outcome(pg, text)) != wanted] == []
+    pg.check_script(section)
 
 
 def test_a_prepared_statement_follows_its_parameter_type(pg):

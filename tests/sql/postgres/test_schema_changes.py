@@ -23,18 +23,9 @@ CREATE VIEW v AS SELECT s FROM t ORDER BY s LIMIT 1;
 """
 
 
-def outcome(pg, statement):
-    try:
-        return ";".join("|".join(row) for row in pg.text(statement))
-    except SqlError as error:
-        return error.state
-
-
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_script(pg, section):
-    for line in section.strip().splitlines()[1:]:
-        statement, _, expected = line.partition(" => ")
-        assert outcome(pg, statement) == expected, statement
+    pg.check_script(section)
 
 
 @pytest.mark.parametrize(

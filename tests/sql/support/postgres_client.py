@@ -138,6 +138,19 @@ class PostgresClient:
             self(text, *parameters)
         return caught.value
 
+    def check_script(self, section: str) -> None:
+        """Run a section of a file of recorded answers: a title, and lines of the form `statement => answer`."""
+        lines = [line.partition(" => ")[::2] for line in section.strip().splitlines()[1:]]
+        wrong = [(text, got, wanted) for text, wanted in lines if (got := self._outcome(text)) != wanted]
+        assert not wrong, wrong
+
+    def _outcome(self, text: str) -> str:
+        try:
+            rows = self.text(text)
+        except SqlError as error:
+            return error.state
+        return ";".join("|".join("NULL" if each is None else each for each in row) for row in rows)
+
     def notices(self) -> list[str]:
         """Return and forget the messages of the notices so far."""
         messages = [each.message for each in self.session.notices]

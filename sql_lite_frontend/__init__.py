@@ -1,6 +1,7 @@
 """The SQL front end: tables and indexes on top of the transactional key-value store in `txn`.
 
-See docs/sql.md for the dialect, the DB-API driver and the list of unsupported features.
+See docs/sql.md for the dialect, the DB-API driver and the list of unsupported features. PostgreSQL connections have a
+second dialect on the same planner and executor (docs/postgres.md).
 
 Each statement is a strictly serializable transaction, and BEGIN ... COMMIT groups several statements into one. The
 engine performs no I/O. Statements are coroutines (node/base/coroutine.py) over a `KvDatabase` and its `KvTransaction`s,
@@ -42,7 +43,7 @@ Sub-packages
     executor     operators that read and write rows: joins, windows, recursion, spilling and foreign keys
     pushdown     the programs that nodes run for a scan; it needs neither the parser nor the planner
     storage      the catalog, counters, unpublished storage, and the encodings of keys, rows and index entries
-    copying      PostgreSQL's text and CSV formats for COPY
+    copying      PostgreSQL's text, CSV and binary formats for COPY
     statements   CREATE, ALTER, DROP and TRUNCATE for tables, indexes, views and sequences; SET, EXPLAIN and SHOW
     session      sessions, transaction control, savepoints and results
     postgres     the sessions of PostgreSQL connections: prepared statements, portals, cursors, settings and COPY

@@ -7,7 +7,7 @@ from typing import Any
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, is_volatile
 
 LIST_VALUES_MIN = 32  # A shorter OR is as fast as a set that must be built first.
-KEPT_VALUES_MIN = 1_000  # The set of so many parameters is kept from one batch of rows to the next.
+KEPT_VALUES_MIN = 1_000  # The set of this many parameters is kept from one batch of rows to the next.
 
 
 @dataclass(frozen=True, slots=True)

@@ -70,7 +70,7 @@ class BlockRun:
             yield from self._transactions.use_savepoint(ast.Release(SAVEPOINT))
 
     def _body(self, body: Body) -> Coro[None]:
-        yield from self._workspace.pace(1)  # A loop must give way even if its body is empty.
+        yield from self._workspace.pace(1)  # A loop must yield even if its body is empty.
         for step in body:
             match step:
                 case Block():

@@ -16,7 +16,7 @@ from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, catalog_prefix, ke
 
 RunElsewhere = Callable[[Callable[[], Any]], Coro[Any]]  # calls a function outside the event loop
 # A longer text without parameters is data, which will not come again. Its tree is 40 times as large, and would
-# lengthen every collection of garbage.
+# lengthen every garbage collection.
 KEPT_LITERAL_CHARS = 64 << 10
 
 

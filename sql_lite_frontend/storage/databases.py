@@ -24,7 +24,7 @@ from argosy.txn.client.keyspace import Keyspace, RedirectingKeyspace
 from argosy.txn.client.transaction import KvTransaction, Row
 
 DEFAULT_DATABASE_ID = 0
-DEFAULT_NAMES = ("argosy", "postgres")  # They always mean the default database.
+DEFAULT_NAMES = ("argosy", "postgres")  # These names always mean the default database.
 EMPTY_TEMPLATES = ("template0", "template1")
 RESERVED_NAMES = (*DEFAULT_NAMES, *EMPTY_TEMPLATES)
 DATABASES_MAX = 1_000

@@ -46,7 +46,7 @@ class Relation:
 
     An index has the relation of its `table`. A table has `indexes` and `constraints`, and `is_referenced` if a foreign
     key refers to it. A sequence that belongs to a column has an `owner`. A user's table or view has a row type,
-    with the OID `type_oid`. The engine has no values of that type, but clients tell tables by it.
+    with the OID `type_oid`. The engine has no values of that type, but clients recognize tables by it.
     """
 
     oid: int

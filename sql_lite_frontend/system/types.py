@@ -1,4 +1,4 @@
-"""Types as the catalog names them: format_type, the input of regtype, and the figures of information_schema."""
+"""Types as the catalog names them: format_type, the input of regtype, and the precisions in information_schema."""
 
 import re
 from typing import Any

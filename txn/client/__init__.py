@@ -10,6 +10,6 @@
 - `commit`: commits, single-key writes and unknown outcomes.
 - `retries`: the retry loop of aborted transactions, and its turns on contended keys.
 - `reads`: snapshot timestamps, follower reads, and scans that read ahead.
-- `cluster_version`: the question whether new stored bytes may be written.
+- `cluster_version`: the query for the cluster version, which gates new stored bytes.
 - `connection`: the I/O-free connection to a cluster.
 """

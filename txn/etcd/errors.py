@@ -111,7 +111,7 @@ class NotPermitted(EtcdError):
 
 
 class TimedOut(EtcdError):
-    """The cluster did not complete the request. As in etcd, a write may have been applied all the same."""
+    """The cluster did not complete the request. As in etcd, a write may still have been applied."""
 
     code = UNAVAILABLE
     message = "etcdserver: request timed out"

@@ -25,7 +25,7 @@ RESPONSE_BYTES_MAX: Final = 64 << 20  # the keys and values that one request may
 KEY_OVERHEAD_BYTES: Final = 128  # counted for each of those keys
 
 DUPLICATE_KEY: Final = "etcdserver: duplicate key given in txn request"
-EMPTY_OPERATION: Final = TxnRequest([], [], [])  # This very object stands for an operation that holds no request.
+EMPTY_OPERATION: Final = TxnRequest([], [], [])  # the sentinel for an operation that holds no request
 
 
 def check_key(key: bytes) -> None:

@@ -18,7 +18,7 @@ from argosy.txn.watch.buffer import Batch, Change
 from argosy.txn.watch.client import KvWatch
 
 BUFFER_BYTES: Final = 4 << 20
-RESPONSE_BYTES: Final = 1 << 20  # A response takes no revision that makes it larger, except its first.
+RESPONSE_BYTES: Final = 1 << 20  # Only the first revision of a response may exceed this size.
 
 
 class EtcdWatch:
@@ -104,7 +104,7 @@ class EtcdWatch:
         return mark <= self._position or (bool(watch.batches) and revision_of(watch.batches[0].timestamp) > mark)
 
     def _take(self, watch: KvWatch) -> Coro[WatchResponse | None]:
-        """Consume at least one batch. Returns None if the client is to hear nothing of those that were consumed."""
+        """Consume at least one batch. Returns None if the consumed batches produce no response."""
         batches = self._next_batches(watch)
         events: list[Event] = []
         for batch in batches:

@@ -83,7 +83,7 @@ class Logins:
     @property
     def latest_rules(self) -> AccessRules:
         """The newest rules that have arrived, however old they are. `rules` must have been called."""
-        assert self._follower is not None, "nothing follows the rules yet"
+        assert self._follower is not None, "the access rules have not been requested yet"
         return self._follower.rules
 
     def current_rules(self) -> AccessRules | None:

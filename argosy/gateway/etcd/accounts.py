@@ -77,7 +77,7 @@ def read_token(token: bytes, rules: AccessRules, cluster: bytes) -> tuple[User, 
 
 @dataclass(slots=True)
 class _KnownToken:
-    rules: AccessRules  # those with which it was last checked
+    rules: AccessRules  # the access rules of the last check
     user: User
     valid_until: float
 

@@ -25,7 +25,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.txn.protocol.errors import ArgosyError
 
-CALLS_MAX: Final = 20_000  # both of the open calls, and of those whose work has not ended
+CALLS_MAX: Final = 20_000  # applies to the open calls, and separately to those whose work has not ended
 RUNNING_BYTES_MAX: Final = 128 << 20  # the requests whose work has not ended
 LARGE_READS_MAX: Final = 16  # Further calls that can return many keys wait, which bounds the responses being built.
 SWEEP_SECONDS: Final = 0.25
@@ -108,7 +108,7 @@ class Dispatcher:
     async def _run_task(self, method: Method, context: CallContext, request: Any, size: int) -> None:
         try:
             with context.scope:
-                if method.task is None:  # The gateway has yet to learn the access rules.
+                if method.task is None:  # The gateway has not received the access rules yet.
                     self._start_coroutine(method, context.call, await context.log_in(), request)
                     return
                 await method.task(context, request)

@@ -20,7 +20,7 @@ from argosy.gateway.rpc.json_calls import CONTENT_TYPE, encode_json
 from argosy.gateway.rpc.server import ALPN_PROTOCOLS, serve_rpc
 from argosy.gateway.rpc.status import Code
 
-HEALTH_CHECKS_MAX: Final = 1_000  # those that wait for the same answer
+HEALTH_CHECKS_MAX: Final = 1_000  # the requests that wait for the same answer
 
 
 class _Routes:

@@ -24,7 +24,7 @@ from argosy.sql.postgres.session import PostgresSession
 OUTPUT_BYTES: Final = 64 << 10  # More answers than this are sent, after which a conflict is reported.
 REPLAY_BYTES_MAX: Final = 4 << 20  # the messages of a transaction that are kept for a retry
 LONG_TEXT_CHARS: Final = 16 << 10  # A longer text is parsed in a thread. A mebibyte takes seconds.
-STEPS_PER_TURN: Final = 32  # After so many steps, other connections run.
+STEPS_PER_TURN: Final = 32  # Other connections run after this many steps.
 
 # The steps into which a Query is divided.
 _STATEMENT: Final = -1

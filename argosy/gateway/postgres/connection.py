@@ -24,10 +24,10 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession
 from argosy.txn.access.acting import act_as
 
-READ_AHEAD_BYTES: Final = 256 << 10  # With so much input unanswered, the connection is not read.
-INPUT_BYTES_MAX: Final = 256 << 20  # With so much input in all connections, large messages are refused.
+READ_AHEAD_BYTES: Final = 256 << 10  # With this much input unanswered, the connection is not read.
+INPUT_BYTES_MAX: Final = 256 << 20  # With this much input in all connections, large messages are refused.
 LINGER_SECONDS: Final = 0.5  # for the statements of a client that has left without waiting for their answers
-COMMIT_SECONDS_MAX: Final = 60.0  # for a commit that was under way then
+COMMIT_SECONDS_MAX: Final = 60.0  # for a commit in progress when its client leaves
 TRACEBACK_FRAMES: Final = 8
 
 
@@ -70,7 +70,7 @@ class Connection:
         self._rules: object = None  # the access rules that last admitted the client
 
     async def serve(self) -> None:
-        """Serve the client until it leaves or is sent away."""
+        """Serve the client until either side ends the connection."""
         try:
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery

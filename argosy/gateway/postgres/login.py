@@ -60,7 +60,7 @@ class Login:
         self._unread = self._end_point = b""
 
     async def run(self) -> Client | CancelRequest:
-        """Return what the client is. Raises Disconnected, or the SqlError with which to refuse it."""
+        """Return the client or its cancel request. Raises Disconnected, or the SqlError with which to refuse it."""
         version, body = await self._negotiate_encryption()
         if version == frontend.CANCEL_REQUEST:
             return CancelRequest(body)

@@ -37,7 +37,7 @@ class ScramExchange:
         if mechanism not in self.mechanisms or match is None:
             raise _violation("the mechanism or the first message is invalid")
         header, flag, bare, client_nonce = match.groups()
-        # With `y`, the client could bind but saw no offer. If there was one, somebody has removed it.
+        # With `y`, the client could bind but saw no offer. If there was one, it was removed in transit.
         allowed = (_BINDING,) if mechanism == BOUND_MECHANISM else (b"n",) if self._end_point else (b"n", b"y")
         if flag not in allowed:
             raise _violation("the channel binding does not match the server's offer")

@@ -30,11 +30,11 @@ from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
 from argosy.sql.storage.databases import resolve_database
 from argosy.txn.protocol.errors import Unavailable
 
-STARTING_MAX: Final = 1_000  # Beyond so many other connections, a new one displaces the oldest.
+STARTING_MAX: Final = 1_000  # With this many connections not logged in, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
 ACCESS_CHECK_SECONDS: Final = 1.0
 ACCEPT_RETRY_SECONDS: Final = 0.1  # the pause when the process has no file descriptor left
-ENGINES_MAX: Final = 32  # Only so many engines keep their caches while they have no connection.
+ENGINES_MAX: Final = 32  # At most this many engines keep their caches without a connection.
 _PID_BYTES: Final = 4
 
 
@@ -148,7 +148,7 @@ class _Server:
             raise SqlError("57P03", f'cannot look up the database "{name}": {error}') from None
 
     def _rights_of(self, user: User | None) -> Backend:
-        """Return the rights that the system tables report. It is the nodes that enforce them."""
+        """Return the rights that the system tables report. The nodes enforce them."""
         logins = self._shared.logins
 
         def roles() -> list[Role]:

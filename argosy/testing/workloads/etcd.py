@@ -19,7 +19,7 @@ from argosy.txn.etcd.watch import EtcdWatch
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 REGISTERS = [b"r%d" % number for number in range(8)]
-LEASED_KEYS = [b"l%d" % number for number in range(4)]  # They vanish at unknown times, so they are no registers.
+LEASED_KEYS = [b"l%d" % number for number in range(4)]  # These keys expire at unknown times, so they are not registers.
 CATCH_UP_SECONDS = 80.0
 PAST_REQUESTS = 30  # A read of the past takes the revision of one of this many requests.
 

@@ -64,7 +64,7 @@ class PgType:
 
     @property
     def preferred(self) -> bool:
-        """Whether implicit casts within the category favour this type."""
+        """Whether implicit casts within the category favor this type."""
         return self.name in ("bool", "text", "oid", "float8", "inet", "timestamptz", "interval", "varbit")
 
     @property

@@ -21,7 +21,7 @@ from argosy.sql.system.rows.tables import table_rows
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After this many objects, a statement reads all of their kind, so that it does not restart for each.
 DESCRIPTORS_KEPT = 4_096
-ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning so many rows.
+ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
 _DECODERS: dict[bytes, Callable[[bytes], Table | View | Sequence]] = {
     TABLES_PREFIX: decode_table,
     VIEWS_PREFIX: partial(decode_descriptor, View),

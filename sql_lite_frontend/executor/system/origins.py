@@ -67,6 +67,6 @@ def _origin(output: Expression, sources: Sources) -> Origin:
     if not isinstance(field, Field) or field not in sources:
         return COMPUTED
     table, position = sources[field]
-    # A driver would take a NOT NULL column at its word, although an outer join pads it.
+    # A driver would assume that a NOT NULL column has no NULL, although an outer join pads it.
     is_padded = output.nullable and table.columns[position].not_null
     return COMPUTED if is_padded else (FIRST_OBJECT_OID + table.id, position + 1)

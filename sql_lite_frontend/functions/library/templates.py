@@ -147,7 +147,7 @@ def _format_number(value: Decimal | float, template: str) -> str:
 _FRACTIONS = ("US", "MS", *(f"FF{places}" for places in range(1, 7)))
 _READABLE = ("YYYY", "YY", "MM", "DD", "DDD", "IYYY", "IW", "ID", "HH24", "HH12", "HH", "MI", "SS", *_FRACTIONS)
 _SEPARATOR = r"[\W_]?+"
-# What the patterns match that are neither a number of a fixed width nor a word.
+# The text matched by the patterns that are neither fixed-width numbers nor words.
 _READ_FORMS = {
     "J": "[0-9]{1,7}+",
     "TZH": "[-+]?[0-9]{1,2}+",

@@ -178,7 +178,7 @@ def _copy(translator: Translator, fields: Node) -> Translated:
     options = _options(fields.get("options"))
     if len(options) < len(fields.get("options", ())):
         raise SqlError("42601", "conflicting or redundant options")
-    options.pop("freeze", None)  # It only spares PostgreSQL a later VACUUM.
+    options.pop("freeze", None)  # In PostgreSQL, this option only saves a later VACUUM.
     values = {name: _copy_option(name, each.get("arg"), translator.location(each)) for name, each in options.items()}
     return postgres_ast.Copy(table, columns, query, "is_from" in fields, values), "COPY"
 

@@ -28,7 +28,7 @@ _NUMBER = r"(?<![\w.])[0-9]{1,18}+(?:\.[0-9]{1,18}+)?+(?![\w.])"
 _PART = re.compile(
     rf"""((?:[^'"0-9]++|"[^"]*+"|(?!{_NUMBER})[0-9]++)*+)(?:('(?:[^']++|'')*+'|{_NUMBER})|(['"].*)|\Z)""", re.DOTALL
 )
-# What makes the end of a string depend on its surroundings: comments, dollar quotes, prefixes and continuations.
+# Syntax that makes the end of a string depend on its context: comments, dollar quotes, prefixes and continuations.
 _IRREGULAR = re.compile(r"--|/\*|\$|[\w&]\Z|\A\s*\Z")
 _TYPES = {
     "text": TypeInfo(Type.UNKNOWN, True),
@@ -70,7 +70,7 @@ class Templates:
             return None
         shape = parts, tuple(map(_kind, literals))
         template: Template | bool | None = self._by_shape.get(shape)
-        if template is None:  # A template costs two parses, which only a shape that returns can repay.
+        if template is None:  # A template costs two parses, which pays off only if the shape occurs again.
             self._by_shape.add(shape, True, text, STATEMENT_CACHE_SIZE)
         elif template is True or (template and any(literals[position] != each for position, each in template.fixed)):
             template = _build(text, parts, literals) or False

@@ -36,7 +36,7 @@ def bind_whole_row(node: ast.WholeRow, binder: "Binder") -> Expression:
     row = _json_object([each.name for each in fields], columns, binder, location)
     if table not in scope.padded or not columns:
         return row
-    # The padding of an outer join is no row at all. Nothing tells it from a real row of NULLs.
+    # The padding of an outer join becomes NULL. It cannot be distinguished from a real row of NULLs.
     nulls = tuple(Operation("is_null", (binder.bind(each),), Type.BOOLEAN, False) for each in columns)
     is_padding = Operation("and", nulls, Type.BOOLEAN, False) if len(nulls) > 1 else nulls[0]
     return Operation("case", (is_padding, Constant(None, Type.JSON), row), Type.JSON, True)

@@ -13,7 +13,7 @@ Compute = Callable[[SystemContext], Iterable[Row]]
 
 
 class Lifetime(Enum):
-    """The things on which a table's rows depend, which says how long they can be cached."""
+    """The inputs of a table's rows, which decide how long they can be cached."""
 
     CATALOG = auto()  # the catalog version
     USER = auto()  # the catalog version, and the names of the user and the database

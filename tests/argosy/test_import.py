@@ -64,6 +64,18 @@ def test_import_does_not_load_heavy_dependencies():
     assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
 
 
+def test_node_and_dbapi_do_not_import_the_libraries_of_gateways(tmp_path):
+    libraries = ("pgparse", "regex", "google.protobuf", "h11", "hpack", "hypercorn", "prometheus_client")
+    code = f"""import argosy.cli.start, argosy.cli.dev, sys
+print('sqlglot' in sys.modules)
+from argosy import dbapi
+connection = dbapi.connect({str(tmp_path / "data")!r})
+connection.execute("SELECT upper('a')")
+connection.close()
+print([name for name in {libraries} if name in sys.modules])"""
+    assert run_python("-c", code, path=str(ROOT)).stdout == "False\n[]\n"
+
+
 def test_sync_api_and_status_command_do_not_import_trio(tmp_path):
     code = f"import argosy, sys\nwith argosy.open({str(tmp_path / 'data')!r}): print('trio' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"

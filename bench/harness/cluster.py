@@ -189,7 +189,9 @@ class ProcessCluster(ClusterAdmin):
 
 
 class GatewayCluster(ProcessCluster):
-    """A cluster whose node in slot k serves etcd's API on `ports[k]`, also after a restart."""
+    """A cluster whose node in slot k serves a gateway's protocol on `ports[k]`, also after a restart."""
+
+    listen_option: str
 
     def __init__(self) -> None:
         super().__init__()
@@ -200,11 +202,17 @@ class GatewayCluster(ProcessCluster):
         """The host:port of each gateway."""
         return [f"127.0.0.1:{port}" for port in self.ports.values()]
 
+    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
+        port = self.ports.setdefault(slot, free_ports(1)[0])
+        return super()._spawn(slot, [*extra_args, f"{self.listen_option}=127.0.0.1:{port}"])
+
+
+class EtcdGatewayCluster(GatewayCluster):
+    """A cluster that serves etcd's API."""
+
+    listen_option = "--etcd-listen"
+
     def start(self, count: int, settings: ClusterSettings | None = None) -> None:
         """Start the nodes, and also wait until their gateways serve."""
         super().start(count, settings)
         wait_for("the gateways to serve", lambda: all(map(is_healthy, self.endpoints)))
-
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
-        port = self.ports.setdefault(slot, free_ports(1)[0])
-        return super()._spawn(slot, [*extra_args, f"--etcd-listen=127.0.0.1:{port}"])

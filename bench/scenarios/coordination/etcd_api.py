@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 from random import Random
 
-from argosy.bench.harness.cluster import CLUSTER_SETTINGS, GatewayCluster
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, EtcdGatewayCluster
 from argosy.bench.harness.etcd import EtcdCluster, require_etcd
 from argosy.bench.harness.processes import system_busy_seconds
 from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, encode_fields
@@ -57,7 +57,7 @@ def run(params: EtcdApiParams, peer: str | None, progress: ProgressFn) -> Genera
         require_etcd(with_h2load=False)
     with ExitStack() as stack:
         progress(f"starting {NODES} nodes")
-        cluster = stack.enter_context(GatewayCluster())
+        cluster = stack.enter_context(EtcdGatewayCluster())
         cluster.start(NODES, CLUSTER_SETTINGS)
         bounds = [_key(params.keys * each // params.ranges) for each in range(1, params.ranges)]
         cluster.split_at(bounds, key_space=ETCD_SPACE)

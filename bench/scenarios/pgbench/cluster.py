@@ -1,22 +1,13 @@
 """A cluster of node processes with `--pg-listen`."""
 
-import subprocess
-
-from argosy.bench.harness.cluster import ProcessCluster, wait_for
-from argosy.bench.harness.processes import free_ports
+from argosy.bench.harness.cluster import GatewayCluster, wait_for
 from argosy.bench.scenarios.pgbench.programs import Clients
 
 
-class PostgresCluster(ProcessCluster):
-    """The node in slot k serves PostgreSQL's protocol on `ports[k]`, also after a restart."""
+class PostgresCluster(GatewayCluster):
+    """A cluster that serves PostgreSQL's protocol."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.ports: dict[int, int] = {}
-
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
-        port = self.ports.setdefault(slot, free_ports(1)[0])
-        return super()._spawn(slot, [*extra_args, f"--pg-listen=127.0.0.1:{port}"])
+    listen_option = "--pg-listen"
 
     def clients(self, slot: int) -> Clients:
         """Wait until a node's gateway answers, and return the programs that connect to it."""

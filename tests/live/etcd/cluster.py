@@ -10,7 +10,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from argosy.bench.harness.cluster import START_SECONDS_MAX, GatewayCluster, wait_for
+from argosy.bench.harness.cluster import START_SECONDS_MAX, EtcdGatewayCluster, wait_for
 
 
 def require_program(name):
@@ -18,7 +18,7 @@ def require_program(name):
         pytest.skip(f"{name} is not installed; it is in Debian's etcd-client and etcd-server, which .ci/run unpacks")
 
 
-class EtcdCluster(GatewayCluster):
+class EtcdCluster(EtcdGatewayCluster):
     """A cluster with access to its logs and to the JSON form of the API."""
 
     def log(self, slot):

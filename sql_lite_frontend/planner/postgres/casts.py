@@ -14,7 +14,7 @@ from argosy.sql.base.postgres.fitting import postgres_fit
 from argosy.sql.base.postgres.numbers import fit_precision
 from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type, pg_type_of
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
-from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter
+from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.postgres.conversions import (
     Conversion,
     Mode,
@@ -24,7 +24,7 @@ from argosy.sql.functions.postgres.conversions import (
     over_elements,
 )
 from argosy.sql.planner.binding.clock import transaction_time
-from argosy.sql.planner.binding.coercion import strict, to_client_type, to_result
+from argosy.sql.planner.binding.coercion import bind_parameter, strict, to_client_type, to_result
 from argosy.sql.planner.binding.site import Site, UntypedParameter
 from argosy.sql.planner.postgres.registry import CAST_RULES
 
@@ -104,7 +104,7 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     return Constant(parsed, target.type, target.declared)
 
 
-def _infer(parameter: UntypedParameter, target: TypeInfo, site: Site) -> Parameter:
+def _infer(parameter: UntypedParameter, target: TypeInfo, site: Site) -> Expression:
     if parameter.inferred[parameter.position].type is Type.UNKNOWN:
         parameter.inferred[parameter.position] = target
     known = parameter.inferred[parameter.position]
@@ -112,7 +112,7 @@ def _infer(parameter: UntypedParameter, target: TypeInfo, site: Site) -> Paramet
         names = f"{pg_type_of(known).sql_name} versus {pg_type_of(target).sql_name}"
         message = f"inconsistent types deduced for parameter ${parameter.position + 1}"
         raise SqlError("42P08", message, site.location, names)
-    return Parameter(parameter.position, known.type, True, declared=known.declared)
+    return bind_parameter(parameter.position, parameter.inferred)  # It must equal the parameter's later uses.
 
 
 def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression:

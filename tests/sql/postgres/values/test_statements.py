@@ -21,6 +21,8 @@ PARAMETERS = {
     "VALUES ($1, 1.5), (2, $2)": "int4 numeric",
     "SELECT coalesce($1, s), substr(x, 1, $2), tz + $3, id = ANY($4) FROM t": "int2 int4 interval _int4",
     "SELECT id + $1 FROM t GROUP BY id + $1": "int4",
+    "SELECT DISTINCT $1::timestamptz - tz FROM t ORDER BY 1": "timestamptz",
+    "SELECT tz > $1 FROM t GROUP BY 1": "timestamptz",
     "SELECT lag(s, $1, $2) OVER (ORDER BY id ROWS $3 PRECEDING) FROM t": "int4 int2 int8",
 }
 REFUSED_WRITES = {

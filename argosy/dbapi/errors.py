@@ -93,13 +93,21 @@ ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
     "22": DataError,
     "23": IntegrityError,
     "25": InternalError,
+    "26": ProgrammingError,
+    "28": OperationalError,
     "2B": InternalError,
+    "34": ProgrammingError,
+    "39": OperationalError,
     "3B": InternalError,
+    "3D": ProgrammingError,
+    "3F": ProgrammingError,
     "42": ProgrammingError,
     "53": OperationalError,
     "54": OperationalError,
     "55": OperationalError,
     "57": OperationalError,
+    "P0": ProgrammingError,
+    "XX": InternalError,
 }
 
 

@@ -14,7 +14,7 @@ from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_T
 from argosy.node.protocol import raft_codec  # noqa: F401  # registers the Raft messages with the codec
 from argosy.node.protocol.events import Hello
 from argosy.node.protocol.ports import NodeIdentity
-from argosy.node.protocol.versions import VersionGate
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.runtime.wiring import bootstrap_data, build_store
@@ -292,6 +292,7 @@ class Simulation:
         for prefix, suffix, value in initial_data.rows:
             first.disk.put(prefix, suffix, value)
         first.disk.replica_states.update(initial_data.replica_states)
+        first.saved_versions = CLUSTER_VERSIONS.highest, CLUSTER_VERSIONS.highest
         first.restart()
         for node in others:
             self._run_until_done(f"the join of {node}", BOOTSTRAP_TIMEOUT_SECONDS, self.membership.join(node))

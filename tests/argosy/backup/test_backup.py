@@ -90,7 +90,7 @@ def test_a_long_chain_restores_every_backup_and_every_timestamp(db, backups, mon
 
 def test_a_restore_keeps_every_key_space_and_drops_leases(db, backups, tmp_path, monkeypatch):
     monkeypatch.setattr(merge, "SORT_BYTES", 1)
-    lease, future_space = db.lease(600), db._core.with_keyspace(b"\x40")
+    lease, future_space = db.lease(600), db._core.with_keyspace(b"\x70")
     for key in ("attached", "rewritten"):
         db.put(key, "1", lease=lease)
     db.put("attached later", "1")
@@ -108,7 +108,7 @@ def test_a_restore_keeps_every_key_space_and_drops_leases(db, backups, tmp_path,
     argosy.restore(backups, tmp_path / "new", timestamp_gap=10**12)
     with argosy.open(tmp_path / "new") as new:
         assert dict(new.scan()) == {b"rewritten": b"2"} and new.leases() == []
-        assert new.runner.run(new._core.with_keyspace(b"\x40").scan()) == [(b"key", b"value")]
+        assert new.runner.run(new._core.with_keyspace(b"\x70").scan()) == [(b"key", b"value")]
         assert new.get_versioned("rewritten")[1] > newest.timestamp + (10**12 << 16)
         assert new.next_id() > last_id + 10**12
         assert new.queue("jobs").take(timeout=0).value == b"job"

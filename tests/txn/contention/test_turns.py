@@ -12,7 +12,7 @@ from argosy.node.base.coroutine import Gather, Send
 from argosy.txn.contention import service
 from argosy.txn.contention.messages import TURN_SECONDS_MIN, GetContendedKeys
 
-LAN_SEED = 2  # a seed whose network has no long delays
+LAN_SEED = 10  # a seed whose network has no long delays
 
 
 class Load:

@@ -21,8 +21,8 @@ from argosy.txn.leases.requests import ExpireLeases, GrantLease, KeepLeasesAlive
 
 
 @pytest.fixture
-def cluster():
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+def cluster(request):
+    with argosy.testing.cluster(nodes=3, seed=getattr(request, "param", 1)) as opened:
         yield opened
 
 
@@ -170,6 +170,8 @@ def test_an_expired_lease_fails_the_commit_and_nothing_is_written(db):
     assert list(db.scan()) == internal_rows(db) == []
 
 
+# The network of this seed has no long delays, which would change the leader and so restart the TTLs.
+@pytest.mark.parametrize("cluster", [2], indirect=True)
 def test_keys_with_a_ttl_share_leases_and_expire_on_time(cluster, db):
     for number in range(50):
         db.put(f"k{number}", "", ttl=100)

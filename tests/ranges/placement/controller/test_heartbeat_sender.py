@@ -7,6 +7,7 @@ import pytest
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.ports import NodeIdentity
+from argosy.node.protocol.versions import VersionGate, VersionRange
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplica, ReplicaStats
 from argosy.ranges.placement.protocol.config import RANGES_PER_HEARTBEAT_MAX, REASON_CHARACTERS_MAX
@@ -132,7 +133,8 @@ class Node(CatalogHarness):
     def __init__(self) -> None:
         super().__init__()
         self.local = FakeLocalReplicas()
-        self.sender = HeartbeatSender(self.local, self.call_pd)
+        # The release supports only the version that the catalog has, so no upgrade adds heartbeats.
+        self.sender = HeartbeatSender(self.local, self.call_pd, versions=VersionGate(VersionRange(1, 1)))
         self.heartbeats: list[NodeHeartbeat] = []
         self.request_count = 0
         self.become_leader(1)

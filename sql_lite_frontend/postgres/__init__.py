@@ -7,11 +7,7 @@ statements.py       prepared statements, whose types are known before any value 
 inlined.py          statements with inlined literals, which share the plan of their template
 portals.py          portals, and the bounded tables of named objects
 cursors.py          a position in a result, FETCH and MOVE
-commands.py         the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
-blocks.py           DO blocks
-databases.py        CREATE DATABASE and DROP DATABASE
-explain.py          the result of EXPLAIN, as text or as JSON
-block_variables.py  the variables of a DO block, and the SQL that uses them
+commands/           the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
 copying.py          COPY FROM STDIN and COPY TO STDOUT
 state.py            settings that roll back with their transaction, and notices
 calls.py            the SQL functions that use settings or advisory locks, or sleep

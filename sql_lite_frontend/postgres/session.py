@@ -14,9 +14,9 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser.postgres.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
-from argosy.sql.postgres.commands import Commands
+from argosy.sql.postgres.commands.databases import require_own_database
+from argosy.sql.postgres.commands.handlers import Commands
 from argosy.sql.postgres.copying import CopyIn
-from argosy.sql.postgres.databases import require_own_database
 from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.inlined import Inlined

@@ -45,7 +45,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
-    "regex": ("sql_lite_frontend/functions/postgres/expressions.py",),
+    "regex": ("sql_lite_frontend/functions/postgres/patterns.py",),
     "sqlglot": (
         "sql_lite_frontend/parser/parser.py",
         "sql_lite_frontend/parser/conversion.py",

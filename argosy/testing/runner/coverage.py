@@ -49,7 +49,7 @@ def measure_coverage(probes: Sequence[CoverageProbe]) -> Iterator[Counter[str]]:
         by_target.setdefault(probe.target, []).append(probe)
     undo: list[Callable[[], None]] = []
     # This module is imported lazily. Import it first, or it would keep references to the wrappers.
-    import_module("argosy.testing.workloads.sql")
+    import_module("argosy.testing.workloads.sql.transfers")
     try:
         for target, target_probes in by_target.items():
             _instrument(target, target_probes, counts, undo)

@@ -16,9 +16,9 @@ has their base class, and `WORKLOADS` maps their names to them:
     queues      recipes/            a work queue and unique ids; every item is consumed exactly once
     registers   registers.py        every kind of operation on single keys; linearizable
     sets        sets.py             inserts into spans that are being scanned; no element is lost
-    sql         sql.py              transfers between SQL rows, while indexes are built and dropped
-    sql-keys    sql_keys.py         foreign keys and generated keys; no orphan, and no value is generated twice
-    sql-schema  sql_schema.py       ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
+    sql         sql/                transfers between SQL rows, while indexes are built and dropped
+    sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
+    sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     turns       counters.py         `counters` with long queues on few keys, and clients that stall or give up
     versions    versions.py         conditional puts, adds, fresh commits and tickets; every reported outcome is true
@@ -56,19 +56,19 @@ def _create_etcd_workload(rng: Random, clock: Callable[[], float]) -> Workload:
 
 def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     """Import the workload on demand, because it needs a SQL parser that users of `argosy.testing` may lack."""
-    from argosy.testing.workloads.sql import SqlWorkload
+    from argosy.testing.workloads.sql.transfers import SqlWorkload
 
     return SqlWorkload(rng, clock)
 
 
 def _create_sql_keys_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql_keys import SqlKeysWorkload
+    from argosy.testing.workloads.sql.keys import SqlKeysWorkload
 
     return SqlKeysWorkload(rng, clock)
 
 
 def _create_sql_schema_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql_schema import SqlSchemaWorkload
+    from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
 
     return SqlSchemaWorkload(rng, clock)
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
-from argosy.sql.functions.postgres.expressions import find_all
+from argosy.sql.functions.postgres.patterns import find_all
 from argosy.sql.functions.signature import check_length
 
 

@@ -8,7 +8,7 @@ mathematics.py    bit operators and mathematical functions
 templates.py      to_char and to_number of numbers
 hashing.py        hashtext
 strings.py        functions of text and bytea
-expressions.py    regular expressions and SIMILAR TO
+patterns.py       regular expressions and SIMILAR TO
 times.py          dates, times and intervals
 fields.py         the fields of dates, times and intervals: extraction and truncation
 documents.py      json and jsonb

@@ -4,11 +4,11 @@ from argosy.sql.base.enums import is_reference
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions.postgres import (
     documents,
-    expressions,
     extensions,
     fields,
     hashing,
     mathematics,
+    patterns,
     strings,
     templates,
     times,
@@ -55,7 +55,7 @@ LIBRARIES = (
     system_calls,
     system_sets,
     documents,
-    expressions,
+    patterns,
     fields,
     hashing,
     mathematics,

@@ -19,7 +19,7 @@ from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.sets_counters import SetAdd
 from argosy.testing.checkers.sql_ledger import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
 from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads.sql import CHECKED_QUERIES, TableSnapshot
+from argosy.testing.workloads.sql.transfers import CHECKED_QUERIES, TableSnapshot
 from tests.sql.support.sync_session import open_session
 
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.functions.postgres import expressions
+from argosy.sql.functions.postgres import patterns
 
 
 def outcome(pg, query):
@@ -34,7 +34,7 @@ def test_values_that_the_engine_lacks_are_refused(pg):
 
 
 def test_a_regular_expression_cannot_stall_the_gateway(pg, monkeypatch):
-    monkeypatch.setattr(expressions, "MATCH_SECONDS_MAX", 0.01)
+    monkeypatch.setattr(patterns, "MATCH_SECONDS_MAX", 0.01)
     assert pg.error("SELECT repeat('a', 80) || '!' ~ '^(a|aa)+\\1$'").state == "54000"
     assert pg.error("SELECT 'a' ~ '((a{255}){255}){255}'").state == "2201B"
 

@@ -25,7 +25,7 @@ from argosy.sql.storage.unpublished.transaction import LoadLimits
 from argosy.testing.checkers import sql_indexes
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.sets_counters import SetAdd, SetChecker, SetRead
-from argosy.testing.workloads.sql import SqlWorkload, execute_for_count, query_rows
+from argosy.testing.workloads.sql.transfers import SqlWorkload, execute_for_count, query_rows
 from argosy.txn.client.database import KvDatabase
 
 ITEMS = b"items"

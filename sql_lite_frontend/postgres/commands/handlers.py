@@ -17,13 +17,13 @@ from argosy.sql.parser.parameters import OtherVersion
 from argosy.sql.parser.postgres.blocks import Block
 from argosy.sql.parser.postgres.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
-from argosy.sql.postgres.blocks import BlockRun
+from argosy.sql.postgres.commands.blocks import BlockRun
+from argosy.sql.postgres.commands.databases import change_databases
+from argosy.sql.postgres.commands.explain import EXPLAIN_COLUMNS, explain_types, plan_as_json
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
-from argosy.sql.postgres.databases import change_databases
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import in_failed_transaction
-from argosy.sql.postgres.explain import EXPLAIN_COLUMNS, explain_types, plan_as_json
 from argosy.sql.postgres.inlined import Inlined, plan_template
 from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import display_name

@@ -22,7 +22,7 @@ from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.base import Workload
-from argosy.testing.workloads.sql import ERRORS_BY_SQLSTATE, query_rows
+from argosy.testing.workloads.sql.transfers import ERRORS_BY_SQLSTATE, query_rows
 from argosy.txn.client.database import KvDatabase
 
 SCHEMA_STATEMENTS = (

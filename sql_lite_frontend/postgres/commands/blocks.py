@@ -4,7 +4,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.blocks import Assign, Block, Body, For, If, Raise, Return, Statement
-from argosy.sql.postgres.block_variables import BOOL, INT4, Evaluator, Value, Variable
+from argosy.sql.postgres.commands.block_variables import BOOL, INT4, Evaluator, Value, Variable
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.state import PostgresState

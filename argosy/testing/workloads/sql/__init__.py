@@ -1,0 +1,6 @@
+"""The workloads of the SQL front end. They need the `sql` extra, so they are imported on demand.
+
+- `transfers`: transfers between rows, while indexes are built and dropped.
+- `keys`: foreign keys and generated keys.
+- `schema`: schema changes and loads under concurrent writes.
+"""

@@ -144,7 +144,8 @@ def test_rolling_upgrade_with_a_rollback(tmp_path, new):
             assert cluster.run_new_client(new).startswith(f"{CURRENT} SetSplitLoad needs cluster version {NEXT}, but")
 
             node = cluster.roll(2, ROOT)
-            cluster.cli("move", "1", str(node))
+            move = ["move", "1", str(node), "--connect", cluster.address()]  # It fails until the node has caught up.
+            wait_for("the old release to lead a range", lambda: CliRunner().invoke(main, move).exit_code == 0)
             check_progress()
             assert f"do not support cluster version {NEXT}: {node};" in cluster.cli("upgrade", "finalize", status=1)
             shown = json.loads(cluster.cli("upgrade", "status", "--json"))

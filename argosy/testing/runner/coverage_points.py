@@ -470,10 +470,7 @@ SQL_PROBES = (
         "argosy.sql.executor.write:WriteExecutor.execute",
         lambda args, _: any(entries.index.building for entries, *_ in args[0]._writer._indexes),
     ),
-    CoverageProbe(
-        "sql: duplicate key rejected",
-        "argosy.sql.executor.write_buffer:WriteBuffer._duplicate_key_error",
-    ),
+    CoverageProbe("sql: duplicate key rejected", "argosy.sql.executor.write_buffer:unique_violation"),
     CoverageProbe("sql: index backfilled in batches", "argosy.sql.statements.index:run_backfill"),
     CoverageProbe(
         "sql: session resumes another's backfill", "argosy.sql.statements.index:_can_resume", _result_is_true

@@ -70,6 +70,7 @@ def test_nodes_that_restart_at_new_addresses_are_found(harness: ClusterHarness) 
         return all((node.node, node.address) in each.saved_routes for each in nodes)
 
     for node in nodes:
+        assert harness.world.run(10.0, node._can_change_address)
         old_address = node.address
         node.crash()
         node.restart()

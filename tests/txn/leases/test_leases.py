@@ -257,7 +257,10 @@ def test_malformed_rows_do_not_stop_the_leader(cluster, db, run):
     for key, value in [(b"lease/", b""), (record_key(77), b"short"), (attachment_key(lease.id, b""), b"\xffkey")]:
         run(internal.put(key, value))
     cluster.crash(cluster.leader("a"))
-    cluster.run_for(10)
+    deadline = cluster.now + 30  # The election and the TTL take about 10 s.
+    while db.leases() and cluster.now < deadline:
+        cluster.run_for(1)
+    cluster.run_for(1)
     assert db.leases() == []
     assert len(internal_rows(db)) == 2
 

@@ -12,8 +12,9 @@ from trio.lowlevel import ParkingLot
 
 from argosy.gateway.base.certificate import ServerCertificate
 from argosy.gateway.rpc.exchange import Connection, Exchange, Peer
+from argosy.gateway.rpc.h2_state import PREFACE
 from argosy.gateway.rpc.http1 import Http1Connection
-from argosy.gateway.rpc.http2 import PREFACE, Http2Connection, StreamCount
+from argosy.gateway.rpc.http2 import Http2Connection, StreamCount
 from argosy.node.base.errors import Malformed
 from argosy.node.base.permissions import NODE_CERTIFICATE
 from argosy.node.transport.tls import TlsPipe

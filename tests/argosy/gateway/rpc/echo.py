@@ -6,8 +6,9 @@ from argosy.gateway.etcd.schema import pb
 from argosy.gateway.rpc.calls import BufferBudget
 from argosy.gateway.rpc.exchange import Peer
 from argosy.gateway.rpc.grpc import GrpcCall
+from argosy.gateway.rpc.h2_state import PREFACE
 from argosy.gateway.rpc.http1 import Http1Connection
-from argosy.gateway.rpc.http2 import PREFACE, Http2Connection, StreamCount
+from argosy.gateway.rpc.http2 import Http2Connection, StreamCount
 from argosy.gateway.rpc.json_calls import JsonCall
 from argosy.gateway.rpc.status import RpcError
 

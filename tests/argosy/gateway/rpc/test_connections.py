@@ -2,14 +2,17 @@
 
 import pytest
 from h2 import events
+from h2.errors import ErrorCodes
 from h2.settings import SettingCodes
 
 from argosy.gateway.etcd.schema import pb
 from argosy.gateway.rpc import http2
 from argosy.gateway.rpc.calls import BufferBudget
 from argosy.gateway.rpc.exchange import OUTPUT_BYTES_MAX
+from argosy.gateway.rpc.h2_state import RECEIVE_WINDOW
 from tests.argosy.gateway.rpc.echo import Echo, framed, h2_client, open_stream
 
+DATA, HEADERS, SETTINGS, PING, WINDOW_UPDATE, CONTINUATION, END_HEADERS = 0, 1, 4, 6, 8, 9, 4
 SMALL, LARGE = framed(pb.PutRequest(key=b"k")), framed(pb.PutRequest(value=bytes(200_000)))
 
 
@@ -62,7 +65,7 @@ def test_the_clients_windows_reopen():
     stream_id = pair.send("/many", SMALL, end=False)
     pair.settle()
     pair.server.calls[0].on_data = lambda data: None
-    for _ in range(2 * http2.RECEIVE_WINDOW // 16_000):
+    for _ in range(2 * RECEIVE_WINDOW // 16_000):
         pair.client.send_data(stream_id, bytes(16_000))
         pair.settle()
 
@@ -111,20 +114,20 @@ def test_streams_beyond_the_limit_of_the_server_are_refused():
 
 def test_a_client_that_does_not_read_is_not_read_from():
     connection = Pair().server.connection
-    connection.receive(raw_frame(http2.PING, 0, 0, bytes(8)) * (OUTPUT_BYTES_MAX // 16))
+    connection.receive(raw_frame(PING, 0, 0, bytes(8)) * (OUTPUT_BYTES_MAX // 16))
     assert not connection.wants_input
 
 
 @pytest.mark.parametrize(
     ("data", "code"),
     [
-        (b"\xff\xff\xff" + bytes(6), http2.FRAME_SIZE_ERROR),
-        (raw_frame(http2.DATA, 0, 1), http2.PROTOCOL_ERROR),
-        (raw_frame(http2.HEADERS, http2.END_HEADERS, 1, b"\xff"), http2.COMPRESSION_ERROR),
-        (raw_frame(http2.HEADERS, 0, 1) + raw_frame(http2.CONTINUATION, 0, 1, bytes(9_000)) * 2, 11),
-        (raw_frame(http2.HEADERS, 0, 1) + raw_frame(http2.PING, 0, 0, bytes(8)), http2.PROTOCOL_ERROR),
-        (raw_frame(http2.WINDOW_UPDATE, 0, 0, b"\x7f\xff\xff\xff"), http2.FLOW_CONTROL_ERROR),
-        (raw_frame(http2.SETTINGS, 0, 0) * 100, http2.ENHANCE_YOUR_CALM),
+        (b"\xff\xff\xff" + bytes(6), ErrorCodes.FRAME_SIZE_ERROR),
+        (raw_frame(DATA, 0, 1), ErrorCodes.PROTOCOL_ERROR),
+        (raw_frame(HEADERS, END_HEADERS, 1, b"\xff"), ErrorCodes.COMPRESSION_ERROR),
+        (raw_frame(HEADERS, 0, 1) + raw_frame(CONTINUATION, 0, 1, bytes(9_000)) * 2, 11),
+        (raw_frame(HEADERS, 0, 1) + raw_frame(PING, 0, 0, bytes(8)), ErrorCodes.PROTOCOL_ERROR),
+        (raw_frame(WINDOW_UPDATE, 0, 0, b"\x7f\xff\xff\xff"), ErrorCodes.FLOW_CONTROL_ERROR),
+        (raw_frame(SETTINGS, 0, 0) * 100, ErrorCodes.ENHANCE_YOUR_CALM),
     ],
     ids=range(7),
 )

@@ -25,7 +25,7 @@ def relation(translator: Translator, range_var: Node) -> ast.TableName:
         raise SqlError("3F000", f'schema "{schema}" does not exist', translator.location(range_var))
     name = translator.table_name(range_var)
     if range_var.get("relpersistence") == "t":
-        raise unsupported("a temporary object", name.location, "create an ordinary one, and drop it afterwards")
+        raise unsupported("TEMPORARY", name.location, "create an ordinary object, and drop it afterwards")
     if name.schema not in ("", "public"):
         raise SqlError("42501", f"permission denied for schema {name.schema}", name.location)
     return name

@@ -96,7 +96,7 @@ def check_metrics(cluster):
         assert cluster.total("requests_total", "put", "ok") >= 20
         contend(db)
         lease = db.lease(600)
-        assert cluster.total("leases") == 1
+        wait_for("the lease to be counted", lambda: cluster.total("leases") == 1)
         lease.revoke()
     assert cluster.total("aborts_total", "read_conflict") >= 1
     assert cluster.total("request_duration_seconds_count", "put") > 0

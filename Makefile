@@ -101,7 +101,7 @@ compiled: $(READY)
 # Only the real-process tests run here. The others inject their own components into a node, which compiled classes refuse.
 # The upgrade tests patch a copy of the source tree, which the build does not have.
 test-compiled: compiled
-	cp -r pyproject.toml tests examples build/compiled
+	cp -r pyproject.toml Makefile *.md docs tests examples build/compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench --ignore tests/live/test_upgrade.py
 

@@ -1,4 +1,4 @@
-"""What a PostgreSQL backend does above the protocol. Nothing here performs I/O.
+"""The sessions of PostgreSQL connections: prepared statements, portals, transactions and settings. They do no I/O.
 
 session.py          `PostgresSession`, the entry point for the protocol's messages
 engine.py           the caches that the sessions of one user share

@@ -18,7 +18,7 @@ _ROWS_SHOWN = 12
 
 @dataclass(frozen=True)
 class Answer:
-    """What a server answered. The rows hold the bytes that it sent."""
+    """A server's response to one statement. The rows hold the bytes that it sent."""
 
     status: str
     state: str = ""

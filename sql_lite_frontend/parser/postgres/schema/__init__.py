@@ -9,6 +9,6 @@ types.py        enum types and extensions
 schemas.py      the schema `public`
 databases.py    CREATE DATABASE and DROP DATABASE
 source.py       the text of the expressions and queries that the catalog stores
-tokens.py       where that text ends
+tokens.py       token lists that locate the end of that text
 names.py        names of objects
 """

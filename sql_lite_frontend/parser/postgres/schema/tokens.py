@@ -1,4 +1,4 @@
-"""Where the parts of a valid statement end. The parse tree says only where they start."""
+"""Token lists that locate the end of an expression or a clause. The parse tree has only its start."""
 
 from collections.abc import Iterable
 from typing import NamedTuple

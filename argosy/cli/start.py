@@ -23,13 +23,8 @@ from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMon
 from argosy.cli.support.options import DEFAULT_ADDRESS, StrictFloatRange
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.log import node_log
-from argosy.gateway.process.supervisor import (
-    Listeners,
-    bound_addresses,
-    local_address,
-    open_listeners,
-    running_gateway,
-)
+from argosy.gateway.process.listeners import Listeners, bound_addresses, local_address, open_listeners
+from argosy.gateway.process.supervisor import Gateways
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
@@ -187,7 +182,7 @@ def _run_gateway(
     log: Any,
     node: LocalNode,
 ) -> AbstractContextManager[None]:
-    """Return a context in which the node's gateway runs."""
+    """Return a context in which the node's gateways run."""
     if not listeners:
         return nullcontext()
     log.info("starting the gateway", **bound_addresses(listeners))
@@ -209,7 +204,9 @@ def _run_gateway(
         cluster_id=int.from_bytes(node.identity.cluster[:8]) >> 1,
         etcd_url=etcd_url,
     )
-    return running_gateway(config, log)
+    gateways = Gateways(config, log)
+    node.store.gateway_problems, monitoring_of(node.store).gateway_metrics = gateways.problems, gateways.metrics
+    return gateways.running()
 
 
 def _run_node(options: NodeOptions, seeds: list[str], log: Any, run_gateway: RunGateway) -> None:

@@ -12,7 +12,7 @@ from argosy.cli.support.hot_spots import describe_hot_spot
 from argosy.cli.support.json_output import node_json, status_json
 from argosy.cli.support.options import cluster_options
 from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
-from argosy.node.base.terminal import format_groups
+from argosy.node.base.terminal import escape_control_chars, format_groups
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.txn.protocol.config import RETENTION_SECONDS
@@ -78,6 +78,8 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
     if upgrade := describe_upgrade(status.upgrade):
         yield upgrade
     yield from status.write_stall_reasons
+    for _, problem in status.gateway_problems:
+        yield f"{escape_control_chars(problem)}; see that node's log"
     yield from _corruption_lines(status)
     groups = f"of {status.ranges + 1} Raft groups (the ranges and the placement driver)"
     if status.unavailable:

@@ -1,10 +1,10 @@
-"""The gateway: a child process of `argosy start` that serves other protocols than Argosy's own.
+"""The gateways: child processes of `argosy start` that serve other protocols than Argosy's own.
 
-The gateway is an ordinary client of the cluster. Its work therefore never runs on the node's event loop, and its crash
-does not disturb the node. The node binds the listening sockets and passes them on, so they survive a restart of the
-gateway.
+One process serves PostgreSQL's protocol, and another HTTP and etcd's API. A gateway is an ordinary client of the
+cluster. Its work therefore never runs on the node's event loop, and its crash does not disturb the node. The node binds
+the listening sockets and passes them on, so they survive a restart of the gateway.
 
-    process/   the table of protocols, the node's side of the child process, and the child's program
+    process/   the table of protocols, the node's side of the child processes, and their program
     http/      `--http`: health checks, metrics and the console
     postgres/  `--pg-listen`: PostgreSQL's protocol
     etcd/      `--etcd-listen`: etcd's v3 API

@@ -85,6 +85,8 @@ class Store(StoreContext):
         self.removed_from_cluster = False  # The node stopped because it was removed, not because of a failure.
         # Sees each reply to another process, once the node is monitored.
         self.on_reply: Callable[[Request, object], None] | None = None
+        # Describes the node's gateway processes that do not serve. Heartbeats report them to the placement driver.
+        self.gateway_problems: Callable[[], tuple[str, ...]] = tuple
         self.outbox = Outbox(hooks.routes.address)
         self.admission = RequestAdmission()
         self.local_reader = LocalReader(self)

@@ -36,6 +36,7 @@ def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
         "inconsistent": status.inconsistent,
         "broken_links": [{"nodes": list(pair)} for pair in status.broken_links],
         "hot_spots": [hot_spot_json(each) for each in status.hot_spots],
+        "failing_gateways": [{"node": node, "problem": problem} for node, problem in status.gateway_problems],
         "restoring": bool(status.restore_marker),
     }
 

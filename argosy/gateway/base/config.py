@@ -1,4 +1,4 @@
-"""The settings that a node passes to its gateway."""
+"""The settings that a node passes to a gateway."""
 
 import json
 from dataclasses import asdict, dataclass
@@ -25,6 +25,11 @@ class GatewayConfig:
     incarnation: int = 0
     cluster_id: int = 0
     etcd_url: str = ""
+
+    @property
+    def protocols(self) -> str:
+        """The names of the protocols, as the log shows them."""
+        return ",".join(self.listeners)
 
     def to_json(self) -> str:
         """Encode the settings for the child's command line. They contain no secrets."""

@@ -5,11 +5,14 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
+from typing import Any, TypeAlias
 
 import structlog
+from structlog.typing import FilteringBoundLogger
 
 from argosy.node.base.terminal import escape_control_chars
+
+Log: TypeAlias = FilteringBoundLogger
 
 
 class _StderrLogger:

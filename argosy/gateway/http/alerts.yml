@@ -27,6 +27,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Running nodes cannot reach each other."}
+      - alert: ArgosyGatewayFailing
+        expr: max by (job) (argosy_cluster_failing_gateways) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} gateway processes do not respond, or keep stopping."}
       - alert: ArgosyManyAborts
         expr: >-
           sum by (job) (rate(argosy_aborts_total[5m]))

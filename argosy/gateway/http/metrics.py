@@ -44,6 +44,8 @@ COUNTERS: Final = {
     "leases_renewed": "Keep-alives of TTL leases that this node has accepted.",
     "leases_expired": "TTL leases that have expired on this node.",
     "leases_revoked": "TTL leases that were revoked on this node.",
+    "gateway_restarts": "Gateway processes of this node that have exited or were killed.",
+    "gateway_hangs": "Gateway processes that this node has killed because they were hung.",
 }
 GAUGES: Final = {
     "replicas": "Replicas on this node, including that of the placement driver.",
@@ -56,6 +58,7 @@ GAUGES: Final = {
     "watches": "Watches that this node serves, counted per range.",
     "watch_buffer_bytes": "Recent versions that this node keeps in memory for watches.",
     "leases": "TTL leases in the ranges that this node leads.",
+    "gateways_failing": "Gateways of this node that do not respond, are being restarted, or keep stopping.",
 }
 
 
@@ -137,6 +140,7 @@ def _cluster_values(status: ClusterStatusResponse) -> list[tuple[str, str, int]]
         ("silent_nodes", "Nodes without a recent heartbeat.", len(status.suspect_nodes)),
         ("draining_nodes", "Nodes that are drained.", len(status.draining)),
         ("broken_links", "Pairs of running nodes that cannot reach each other.", len(status.broken_links)),
+        ("failing_gateways", "Gateways that do not serve, or keep stopping.", len(status.gateway_problems)),
         ("ranges", "Ranges in the cluster.", status.ranges),
         ("unavailable_ranges", "Raft groups without a live majority.", status.unavailable),
         ("under_replicated_ranges", "Raft groups with too few live replicas.", status.under_replicated),

@@ -1,6 +1,8 @@
-"""The gateway as a process.
+"""The gateways as processes.
 
 - `protocols`: the protocols that a gateway can serve, and the libraries that each needs.
-- `supervisor`: the node's side, which binds the sockets, and starts, restarts and stops the child.
-- `child`: the child's program.
+- `listeners`: binds their sockets.
+- `supervisor`: the node's side, which starts, watches, restarts and stops the children.
+- `watchdog`: decides when a child is hung or keeps stopping.
+- `child`: the program of a child.
 """

@@ -10,6 +10,9 @@ from argosy.node.base.errors import NodeError
 class GatewayProtocol:
     """A protocol with its option of `argosy start`, the module that has its `serve`, and its extra.
 
+    Protocols with the same `process` share one. SQL has its own, because a statement can hold the interpreter for
+    longer than the keep-alive of an etcd lease or a health check can wait.
+
     With `requires_tls`, --insecure does not permit an address that other machines can reach.
     """
 
@@ -18,6 +21,7 @@ class GatewayProtocol:
     extra: str
     libraries: tuple[str, ...]
     requires_tls: bool = False
+    process: str = "main"
 
     @property
     def is_installed(self) -> bool:
@@ -39,6 +43,11 @@ PROTOCOLS = {
     "http": GatewayProtocol("--http", "argosy.gateway.http.server", "http", ("hypercorn", "prometheus_client")),
     "etcd": GatewayProtocol("--etcd-listen", "argosy.gateway.etcd.server", "etcd", ("google.protobuf", "h11", "h2")),
     "pg": GatewayProtocol(
-        "--pg-listen", "argosy.gateway.postgres.server", "postgres", ("pgparse", "regex", "sqlglot"), requires_tls=True
+        "--pg-listen",
+        "argosy.gateway.postgres.server",
+        "postgres",
+        ("pgparse", "regex", "sqlglot"),
+        requires_tls=True,
+        process="sql",
     ),
 }

@@ -1,110 +1,150 @@
-"""The node's side of the gateway process. A thread waits for the child, so the node's event loop is not involved."""
+"""The node's side of its gateway processes. A thread watches each, so the node's event loop is not involved."""
 
+import os
 import socket
 import subprocess
 import threading
-from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
-from typing import Any
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
 
 from argosy.gateway.base.config import GatewayConfig
-from argosy.gateway.process.protocols import PROTOCOLS, GatewayProtocol
+from argosy.gateway.base.log import Log
+from argosy.gateway.process.protocols import PROTOCOLS
+from argosy.gateway.process.watchdog import POLL_SECONDS, CpuUsage, Watchdog
 from argosy.node.base.child_process import private_descriptor, start_child, stop_child
 from argosy.node.base.clock import Clock
-from argosy.node.base.errors import AddressError
-from argosy.node.transport.address import format_address, is_wildcard, parse_address
-from argosy.node.transport.sockets import REMOTE_ADVICE, open_listening_socket
 
-CHILD_MODULE = "argosy.gateway.process.child"
-RESTART_SECONDS_MIN = 0.1
-RESTART_SECONDS_MAX = 10.0  # A child that has run for this long resets the backoff.
-
-Listeners = dict[str, socket.socket]
+CHILD_MODULE: Final = "argosy.gateway.process.child"
+_RECEIVE_BYTES: Final = 4096
 
 
-@contextmanager
-def open_listeners(addresses: Mapping[str, str | None], has_tls: bool, insecure: bool) -> Iterator[Listeners]:
-    """Listen at the address of each protocol that has one. Raises NodeError, also if an extra is not installed."""
-    with ExitStack() as stack:
-        listeners = {}
-        for name, address in addresses.items():
-            if address is not None:
-                PROTOCOLS[name].require_installed()
-                listeners[name] = stack.enter_context(_listen(PROTOCOLS[name], address, has_tls, insecure))
-        yield listeners
+class Gateways:
+    """The gateway processes of a node. The node's event loop reads their health while their threads update it."""
 
+    def __init__(self, config: GatewayConfig, log: Log) -> None:
+        by_process: dict[str, dict[str, int]] = {}
+        for name, descriptor in sorted(config.listeners.items()):
+            by_process.setdefault(PROTOCOLS[name].process, {})[name] = descriptor
+        self._supervisors = [_Supervisor(replace(config, listeners=each), log) for each in by_process.values()]
 
-def _listen(protocol: GatewayProtocol, address: str, has_tls: bool, insecure: bool) -> socket.socket:
-    allow_remote = has_tls or (insecure and not protocol.requires_tls)
-    try:
-        return socket.socket(fileno=private_descriptor(open_listening_socket(address, allow_remote).detach()))
-    except AddressError as error:
-        advice = "pass --tls-dir, or --insecure to run without TLS"
-        if protocol.requires_tls:
-            advice = "pass --tls-dir and give each user a password, or listen on 127.0.0.1; --insecure does not apply"
-        raise AddressError(f"{protocol.option}: {str(error).replace(REMOTE_ADVICE, advice)}") from error
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Keep the processes running during the block."""
+        threads = [threading.Thread(target=each.run, name="argosy-gateway", daemon=True) for each in self._supervisors]
+        for thread in threads:
+            thread.start()
+        try:
+            yield
+        finally:
+            for child in [each.stop() for each in self._supervisors]:
+                if child is not None:
+                    stop_child(child)
+            for thread in threads:
+                thread.join()
 
+    def problems(self) -> tuple[str, ...]:
+        """Return a sentence for each gateway that does not serve, or keeps stopping."""
+        return tuple(filter(None, [each.problem() for each in self._supervisors]))
 
-def local_address(bound: str) -> str:
-    """Return the address at which this machine reaches a listener. An advertised address may not lead back to it."""
-    host, port = parse_address(bound)
-    return format_address("::1" if ":" in host else "127.0.0.1", port) if is_wildcard(host) else bound
-
-
-def bound_addresses(listeners: Listeners) -> dict[str, str]:
-    """Return the address of each listener, with the port that the kernel has picked for port 0."""
-    return {name: format_address(*listener.getsockname()[:2]) for name, listener in listeners.items()}
-
-
-@contextmanager
-def running_gateway(config: GatewayConfig, log: Any) -> Iterator[None]:
-    """Keep a gateway running during the block."""
-    supervisor = _Supervisor(config, log)
-    thread = threading.Thread(target=supervisor.run, name="argosy-gateway", daemon=True)
-    thread.start()
-    try:
-        yield
-    finally:
-        supervisor.stop()
-        thread.join()
+    def metrics(self) -> dict[str, float]:
+        """Return the values for the node's metrics."""
+        return {
+            "gateway_restarts": sum(each.watchdog.exits for each in self._supervisors),
+            "gateway_hangs": sum(each.watchdog.hangs for each in self._supervisors),
+            "gateways_failing": len(self.problems()),
+        }
 
 
 class _Supervisor:
-    """The current child. `_lock` makes sure that none starts after `stop`."""
+    """The current process of one gateway. `_lock` makes sure that none starts after `stop`."""
 
-    def __init__(self, config: GatewayConfig, log: Any) -> None:
-        self._config, self._log = config, log
+    def __init__(self, config: GatewayConfig, log: Log) -> None:
+        self.watchdog = Watchdog()
+        self._config, self._clock = config, Clock()
+        self._log = log.bind(protocols=config.protocols)
         self._lock, self._stopping = threading.Lock(), threading.Event()
         self._child: subprocess.Popen[bytes] | None = None
 
+    def problem(self) -> str:
+        """Return what is wrong with the gateway as a sentence, or an empty string."""
+        problem = self.watchdog.problem(self._clock.now())
+        options = " and ".join(PROTOCOLS[name].option for name in self._config.listeners)
+        return problem and f"the gateway for {options} on node {self._config.node} {problem}"
+
     def run(self) -> None:
-        """Start the child again whenever it exits, until `stop`."""
-        clock, pause = Clock(), 0.0
+        """Start a new process whenever one exits or hangs, until `stop`."""
+        pause = 0.0
         while not self._stopping.wait(pause):
-            started = clock.now()
-            why = self._run_child()
-            pause = 0.0 if clock.now() - started >= RESTART_SECONDS_MAX else pause
-            pause = min(max(2 * pause, RESTART_SECONDS_MIN), RESTART_SECONDS_MAX)
+            self.watchdog.on_start(self._clock.now())
+            try:
+                why = self._run_child()
+            except OSError as error:
+                why = str(error)
             if not self._stopping.is_set():
+                pause = self.watchdog.on_exit(self._clock.now(), why)
                 self._log.error("the gateway has stopped and will be restarted", why=why, after_seconds=pause)
 
     def _run_child(self) -> str:
-        """Run one child to its end, and return how it ended."""
-        with self._lock:
-            if self._stopping.is_set():
-                return ""
-            try:
-                child = start_child(CHILD_MODULE, [self._config.to_json()], list(self._config.listeners.values()))
-            except OSError as error:
-                return str(error)
-            self._child = child
+        """Run one process to its end, and return how it ended. Raises OSError if it cannot be started."""
+        heartbeats, sender = socket.socketpair()
+        with heartbeats:
+            with socket.socket(fileno=private_descriptor(sender.detach())) as sender, self._lock:
+                if self._stopping.is_set():
+                    return ""
+                arguments = [self._config.to_json(), str(sender.fileno())]
+                descriptors = [*self._config.listeners.values(), sender.fileno()]
+                child = self._child = start_child(CHILD_MODULE, arguments, descriptors)
+            is_hung = self._watch(child.pid, heartbeats)
+        if is_hung:
+            child.kill()
         status = child.wait()
+        if is_hung:
+            return "killed because it was hung"
         return f"exit status {status}" if status >= 0 else f"signal {-status}"
 
-    def stop(self) -> None:
-        """Stop the child, and start no other."""
+    def _watch(self, pid: int, heartbeats: socket.socket) -> bool:
+        """Follow the heartbeats of a process. Returns True if it is hung, and False when it exits."""
+        watchdog = self.watchdog
+        heartbeats.settimeout(POLL_SECONDS)
+        while True:
+            was_silent = watchdog.is_silent
+            try:
+                if not heartbeats.recv(_RECEIVE_BYTES):
+                    return False
+                watchdog.on_heartbeat()
+            except TimeoutError:
+                if watchdog.on_silence(self._clock.now(), cpu_usage(pid)):
+                    return True
+            if watchdog.is_silent and not was_silent:
+                self._log.warning("the gateway does not respond", pid=pid)
+            elif was_silent and not watchdog.is_silent:
+                self._log.info("the gateway responds again", pid=pid)
+
+    def stop(self) -> subprocess.Popen[bytes] | None:
+        """Ask the process to exit, and start no other. Returns the process, if there is one."""
         with self._lock:
             self._stopping.set()
         if self._child is not None:
             self._child.terminate()
-            stop_child(self._child)
+        return self._child
+
+
+def cpu_usage(pid: int) -> CpuUsage | None:
+    """Return the CPU usage of a process, or None on a system without Linux's /proc."""
+
+    def fields(directory: Path) -> list[bytes]:
+        """Return the fields of `stat` from the third on. The second is the program's name, which may contain spaces."""
+        return (directory / "stat").read_bytes().rpartition(b")")[2].split()
+
+    process, is_runnable = Path(f"/proc/{pid}"), False
+    try:
+        for thread in (process / "task").iterdir():
+            with suppress(OSError):  # The thread has ended.
+                is_runnable |= fields(thread)[0] == b"R"
+        user_ticks, system_ticks = map(int, fields(process)[11:13])
+    except (OSError, ValueError, IndexError):
+        return None
+    return CpuUsage((user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK"), is_runnable)

@@ -93,6 +93,7 @@ class Collector:
             "overload_rejections": store.outbox.rejections,
             "memtable_load_ratio": store.state.load(),
             "writes_stalled": float(bool(store.write_stall_reason())),
+            **self._endpoint.gateway_metrics(),
         }
         if store.replicas.disk_monitors:
             values["disk_headroom_bytes"] = min(each.write_headroom for each in store.replicas.disk_monitors)

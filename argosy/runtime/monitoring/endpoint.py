@@ -33,11 +33,12 @@ class MetricSources(NamedTuple):
 class MonitoringEndpoint:
     """The handler of the monitoring queries. `store` returns the node's store, which is built after its services.
 
-    The node's owner reports its events, and sets `is_stopping` when a shutdown begins.
+    The node's owner reports its events, provides `gateway_metrics`, and sets `is_stopping` when a shutdown begins.
     """
 
     def __init__(self, store: Callable[[], Store], sources: MetricSources) -> None:
         self.is_stopping = False
+        self.gateway_metrics: Callable[[], dict[str, float]] = dict
         self.event_counts: Counter[str] = Counter()
         self._events: dict[str, deque[tuple[float, Mapping[str, object]]]] = {}
         self._store, self._sources = store, sources

@@ -55,6 +55,7 @@ class CatalogLeaderState:
         self._pending_drops: dict[int, dict[int, int]] = {}
         self.quarantined: dict[int, tuple[tuple[int, int], ...]] = {}  # node -> (group id, replica id) pairs
         self.inconsistent: dict[int, tuple[int, ...]] = {}  # node -> group ids
+        self.gateway_problems: dict[int, tuple[str, ...]] = {}  # by node
         self.replaced: dict[tuple[int, int, int], None] = {}  # recent (group id, node, replica id), oldest first
 
     def record_heartbeat(self, node: int, now: float, write_stall_reason: str) -> None:
@@ -78,6 +79,7 @@ class CatalogLeaderState:
                 self._pending_drops,
                 self.quarantined,
                 self.inconsistent,
+                self.gateway_problems,
             ):
                 table.pop(row.node, None)
             self._clear_node(row.node)

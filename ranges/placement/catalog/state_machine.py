@@ -427,7 +427,10 @@ class ClusterCatalog:
         broken = self.leader_state.connectivity.broken_links(self.now)
         status = cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds, broken)
         marker, status = self._storage.restore_marker(), status.replace(upgrade=self.versions.status())
-        return Answer(status.replace(healthy=status.healthy and not marker, replaced=replaced, restore_marker=marker))
+        reports = [each for each in self.leader_state.gateway_problems.items() if each[0] not in status.suspect_nodes]
+        problems = tuple([(node, problem) for node, report in sorted(reports) for problem in report])
+        status = status.replace(replaced=replaced, restore_marker=marker, gateway_problems=problems)
+        return Answer(status.replace(healthy=status.healthy and not marker and not problems))
 
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
         row = self.nodes.get(message.node)
@@ -457,6 +460,7 @@ class ClusterCatalog:
             record_range_stats(heartbeat, self.range_index, self.cluster_view, self.now)
             leader_state.record_replicas(heartbeat, self.is_removed)
             leader_state.record_damage(heartbeat, self.is_removed)
+            leader_state.gateway_problems[heartbeat.node] = heartbeat.gateway_problems
         is_current = (
             heartbeat.pd_term == leader_state.term and heartbeat.address_version == leader_state.address_version
         )
@@ -468,7 +472,7 @@ class ClusterCatalog:
         )
         routes = leader_state.address_version, addresses, self._pd_addresses()
         versions = self.versions.version, self.versions.target
-        return Answer(NodeHeartbeatResponse(leader_state.term, *routes, drops, suspects, *versions))
+        return Answer(NodeHeartbeatResponse(leader_state.term, *routes, drops, suspects, *versions, True))
 
     def _pd_addresses(self) -> tuple[tuple[int, str], ...]:
         nodes = sorted({member.node for member in self._configuration.voters})

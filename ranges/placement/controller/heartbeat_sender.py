@@ -11,6 +11,7 @@ from math import exp
 from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import VersionGate
 from argosy.node.raftstore.store import Store
@@ -89,6 +90,10 @@ class LocalReplicas:
     def write_stall_reason(self) -> str:
         """Return the reason why the node rejects writes, or an empty string."""
         return self._store.write_stall_reason()
+
+    def gateway_problems(self) -> tuple[str, ...]:
+        """Return a sentence for each gateway process that does not serve, or keeps stopping."""
+        return tuple([each[:REASON_CHARACTERS_MAX] for each in self._store.gateway_problems()])
 
     def quarantined(self) -> list[tuple[int, int]]:
         """Return the group and replica id of each damaged replica."""
@@ -226,6 +231,7 @@ class HeartbeatSender:
         self._pd_term = 0
         self._address_version = self._sequence = 0
         self._full_sync = True
+        self._sends_gateway_problems = False  # The latest reply was from a leader that accepts them.
         self._reported: dict[int, _Reported] = {}
         self._follower_reports: dict[int, _Reported] = {}  # by replica id; shared between groups to save memory
         self._dirty: set[int] = set()
@@ -246,7 +252,11 @@ class HeartbeatSender:
         changes = self._collect_changes()
         while True:
             batch = dict(list(changes.items())[:RANGES_PER_HEARTBEAT_MAX])
-            reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
+            try:
+                reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
+            except ClusterTooOld:  # A node of the previous release does not know `gateway_problems`.
+                reply = None
+            self._sends_gateway_problems = type(reply) is NodeHeartbeatResponse and reply.accepts_gateway_problems
             if type(reply) is NodeRemoved:
                 self._replicas.stop_removed()
             if type(reply) is NodeSuperseded:
@@ -339,6 +349,7 @@ class HeartbeatSender:
             self._meter.busy_percent,
             self._meter.minor_work,
             NodeVersions(gate.supported.lowest, gate.supported.highest, gate.version, gate.promised),
+            self._replicas.gateway_problems() if self._sends_gateway_problems else (),
         )
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:

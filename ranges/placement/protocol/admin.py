@@ -137,6 +137,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `hot_spots`: the overloaded ranges that no split can relieve. They do not make the cluster unhealthy.
     - `restore_marker`: identifies a restore that has begun and not finished, or is empty.
     - `upgrade`: the cluster version, and the versions of the nodes. Mixed versions do not make the cluster unhealthy.
+    - `gateway_problems`: (node, description) of the gateway processes that do not serve, or keep stopping.
     """
 
     healthy: bool
@@ -162,3 +163,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     hot_spots: tuple[HotSpot, ...] = ()
     restore_marker: bytes = b""
     upgrade: UpgradeStatus = UpgradeStatus()
+    gateway_problems: tuple[tuple[int, str], ...] = ()

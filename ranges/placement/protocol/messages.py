@@ -140,6 +140,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     - `busy_percent`, `minor_work`: how busy its event loop is, and the work of the ranges that it leads and that are
       not warm.
     - `versions`: the cluster versions that it supports and has promised.
+    - `gateway_problems`: a sentence for each failing gateway process. It is set only for a leader that accepts it.
     """
 
     node: int
@@ -161,6 +162,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     busy_percent: int = 0
     minor_work: int = 0
     versions: NodeVersions = FIRST_NODE_VERSIONS
+    gateway_problems: tuple[str, ...] = ()
 
     def check(self) -> None:
         """Raise ValueError if a field exceeds its limit."""
@@ -171,6 +173,10 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
         require(
             len(self.write_stall_reason) <= REASON_CHARACTERS_MAX, "the write stall reason in the heartbeat is too long"
         )
+        require(
+            all(len(each) <= REASON_CHARACTERS_MAX for each in self.gateway_problems),
+            "a gateway problem in the heartbeat is too long",
+        )
         require_batch_size(
             self.led_ranges,
             self.split_siblings,
@@ -179,6 +185,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
             self.quarantined,
             self.inconsistent,
             self.unreachable,
+            self.gateway_problems,
         )
         for each in self.led_ranges:
             each.check()
@@ -190,7 +197,8 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     `addresses` is the whole list if the node's copy is outdated, and otherwise empty. `pd_nodes` lists the placement
     driver's nodes. `drops` lists the node's replicas that the catalog confirms as removed. `suspect_nodes` lists the
     silent nodes with the duration of their silence. `target_version` is the version to which `cluster_version` is
-    rising, or else the same.
+    rising, or else the same. A leader that does not set `accepts_gateway_problems` is of an earlier release, and
+    refuses a heartbeat that has any.
     """
 
     pd_term: int
@@ -201,6 +209,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     suspect_nodes: tuple[tuple[int, int], ...] = ()  # (node, milliseconds)
     cluster_version: int = FIRST_VERSION
     target_version: int = FIRST_VERSION
+    accepts_gateway_problems: bool = False
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

@@ -13,6 +13,7 @@ tests:
       - {series: 'argosy_cluster_quarantined_replicas{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_inconsistent_ranges{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_broken_links{job="argosy", instance="a"}', values: 0x40}
+      - {series: 'argosy_cluster_failing_gateways{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_aborts_total{job="argosy", instance="a", cause="read_conflict"}', values: 0+60x40}
       - {series: 'argosy_requests_total{job="argosy", instance="a", kind="commit", outcome="ok"}', values: 0+600x40}
       - {series: 'argosy_gc_failed_passes_total{job="argosy", instance="a"}', values: 0+1x40}
@@ -48,6 +49,7 @@ tests:
       - {series: 'argosy_cluster_quarantined_replicas{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_cluster_inconsistent_ranges{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_broken_links{job="argosy", instance="a"}', values: 1x40}
+      - {series: 'argosy_cluster_failing_gateways{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_aborts_total{job="argosy", instance="a", cause="read_conflict"}', values: 0+300x40}
       - {series: 'argosy_requests_total{job="argosy", instance="a", kind="commit", outcome="ok"}', values: 0+600x40}
       - {series: 'argosy_gc_failed_passes_total{job="argosy", instance="a"}', values: 0+1x40}
@@ -60,6 +62,7 @@ tests:
           - {labels: '{alertname="ArgosyRangesUnderReplicated"}', value: 1}
           - {labels: '{alertname="ArgosyCorruptReplicas"}', value: 1}
           - {labels: '{alertname="ArgosyBrokenLink"}', value: 1}
+          - {labels: '{alertname="ArgosyGatewayFailing"}', value: 1}
           - {labels: '{alertname="ArgosyManyAborts"}', value: 1}
           - {labels: '{alertname="ArgosyGarbageCollectionFailing"}', value: 1}
 

@@ -16,7 +16,7 @@ from argosy.gateway.base.shared import SharedQuery
 from argosy.gateway.http.console.events import EventHistory
 from argosy.gateway.http.console.series import RequestSeries, quantile
 from argosy.gateway.process import protocols
-from argosy.gateway.process.supervisor import local_address
+from argosy.gateway.process.listeners import local_address
 from argosy.runtime.monitoring.messages import NodeEvent, NodeMetricsResponse
 from argosy.runtime.monitoring.meter import RequestMeter
 

@@ -54,6 +54,8 @@ def _problems(status: ClusterStatusResponse) -> Iterator[str]:
     for one, other in status.broken_links:
         yield f"Nodes {one} and {other} cannot reach each other."
     yield from map(escape_control_chars, status.write_stall_reasons)
+    for _, problem in status.gateway_problems:
+        yield escape_control_chars(problem)
 
 
 def node_json(

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import VersionGate, VersionRange
@@ -55,6 +56,7 @@ class FakeLocalReplicas:
         self.dropped: list[tuple[int, int]] = []
         self.stop_reason = ""
         self.stall_reason = ""
+        self.problems: tuple[str, ...] = ()
         self.describe_calls = 0
         self.clock = 0.0
         self.stats_calls = 0
@@ -72,6 +74,9 @@ class FakeLocalReplicas:
 
     def write_stall_reason(self) -> str:
         return self.stall_reason
+
+    def gateway_problems(self) -> tuple[str, ...]:
+        return self.problems
 
     def unreachable(self) -> tuple[int, ...]:
         return ()
@@ -329,3 +334,22 @@ def test_sender_loop_sends_a_heartbeat_every_half_second() -> None:
     assert len(node.heartbeats) == 1 + 1 + 4, (
         "two at first, because the PD term was unknown, and then one every half second"
     )
+
+
+def test_gateway_problems_are_sent_only_to_a_leader_that_accepts_them() -> None:
+    sent, is_new_leader = [], [False, False, True, True, False, False]
+
+    def call_pd(message: Any, seconds: float) -> Coro[Any]:
+        yield from ()
+        sent.append(message.gateway_problems)
+        is_new = is_new_leader.pop(0)
+        if message.gateway_problems and not is_new:
+            raise ClusterTooOld("unknown field")
+        return NodeHeartbeatResponse(0, 0, (), (), (), accepts_gateway_problems=is_new)
+
+    local = FakeLocalReplicas()
+    local.problems = ("hung",)
+    sender = HeartbeatSender(local, call_pd)
+    while is_new_leader:
+        assert not list(sender.send_heartbeat())
+    assert sent == [(), (), (), ("hung",), ("hung",), ()]

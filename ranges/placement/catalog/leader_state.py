@@ -158,6 +158,12 @@ class CatalogLeaderState:
             if is_removed(group_id, node, replica_id):
                 drops[group_id] = replica_id
 
+    def record_gateway_problems(self, heartbeat: NodeHeartbeat) -> None:
+        """Record a node's failing gateways. Every heartbeat repeats them."""
+        self.gateway_problems.pop(heartbeat.node, None)
+        if heartbeat.gateway_problems:
+            self.gateway_problems[heartbeat.node] = heartbeat.gateway_problems
+
     def record_damage(self, heartbeat: NodeHeartbeat, is_removed: IsRemoved) -> None:
         """Record a node's damaged replicas, and remember those that their groups have removed."""
         node = heartbeat.node

@@ -460,7 +460,7 @@ class ClusterCatalog:
             record_range_stats(heartbeat, self.range_index, self.cluster_view, self.now)
             leader_state.record_replicas(heartbeat, self.is_removed)
             leader_state.record_damage(heartbeat, self.is_removed)
-            leader_state.gateway_problems[heartbeat.node] = heartbeat.gateway_problems
+            leader_state.record_gateway_problems(heartbeat)
         is_current = (
             heartbeat.pd_term == leader_state.term and heartbeat.address_version == leader_state.address_version
         )

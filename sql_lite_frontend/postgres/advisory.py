@@ -40,10 +40,12 @@ class AdvisoryLocks:
     def acquire(self, key: Key, for_transaction: bool, wait: bool, timeout: float) -> Coro[bool]:
         """Take a lock for the transaction, or else for the session. A `timeout` of 0 means no limit.
 
-        Returns False if it is taken and the caller does not `wait`. Raises 55P03 after the timeout.
+        Returns False if it is taken and the caller does not `wait`. Raises 55P03 after the timeout, and for a lock that
+        the session has lost. Taking that again would hide from the session that another may have had it meanwhile.
         """
         yield from self.release_unused()
         hold = self.holds.get(key)
+        is_new = hold is None
         if hold is None:
             if len(self.holds) >= ADVISORY_LOCKS_MAX:
                 raise SqlError("53200", f"a session can hold at most {ADVISORY_LOCKS_MAX} advisory locks")
@@ -54,6 +56,8 @@ class AdvisoryLocks:
                 if wait:
                     raise SqlError("55P03", "canceling statement due to lock timeout")
                 return False
+        if not (is_new and hold.contender.held) and not (yield from hold.contender.confirm()):
+            raise lock_lost(LockLost(f"{hold.contender.description} is no longer held"))
         self.version += 1
         hold.count += not for_transaction
         hold.for_transaction |= for_transaction
@@ -91,13 +95,11 @@ class AdvisoryLocks:
 
     def fence(self, transaction: KvTransaction) -> Coro[None]:
         """Let a transaction commit only while the session has all its locks, which an outage can take away."""
-        for hold in list(self.holds.values()):
-            if not hold.count and not hold.for_transaction:
-                continue
-            if hold.contender.token <= transaction.start_ts:
-                yield from hold.contender.guard(transaction)
-            elif not hold.contender.held:  # The snapshot is older than the lock, so only its lease can be checked.
-                raise LockLost(f"{hold.contender.description} is no longer held")
+        contenders = [hold.contender for hold in self.holds.values() if hold.count or hold.for_transaction]
+        if any(transaction.start_ts < each.token for each in contenders):
+            yield from transaction.refresh()  # A guard cannot see a lock that is younger than the snapshot.
+        for contender in contenders:
+            yield from contender.guard(transaction)
 
 
 def lock_lost(error: LockLost | LeaseExpired) -> SqlError:

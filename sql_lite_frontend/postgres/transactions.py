@@ -75,8 +75,6 @@ class Transactions(Session):
         self._latest_state = None
         try:
             result = yield from self.execute_parsed(parsed, params)
-        except LockLost as error:
-            raise lock_lost(error) from None
         finally:
             state, self._latest_state = self._latest_state, None
             self._locks.end_transaction()
@@ -160,7 +158,10 @@ class Transactions(Session):
             yield from self._begin_commit(transaction)
             return result
 
-        result = yield from self.engine.database.run(run_attempt)
+        try:
+            result = yield from self.engine.database.run(run_attempt)
+        except LockLost as error:
+            raise lock_lost(error) from None
         self.interruption = None
         return result
 

@@ -27,6 +27,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-keys": 1,
     "turns": 3,
     "sql-schema": 1,
+    "sql-locks": 1,
 }
 SEEDS_PER_TEST = 5
 # The soak also runs the other workloads without leases.

@@ -425,23 +425,26 @@ class KvTransaction:
         if not state.writes and not state.fresh_commit:
             return state.start_ts
         yield from self.ensure_start_ts()
-        reads, spans = state.reads, state.spans
-        if len(reads) > TRANSACTION_KEYS_MAX:
-            spans, state.scanned_rows = spans + [(key, key + b"\x00") for key in reads], state.scanned_rows + len(reads)
-            reads = {}
-        coalesced = coalesce_spans(spans) if spans else ()
-        commit_set = CommitSet(
-            state.start_ts,
-            state.priority,
-            tuple(sorted(reads)),
-            coalesced,
-            tuple(sorted(state.writes.items())),
-            state.scanned_rows,
-            find_conflict,
-        )
+        commit_set = self._commit_set(tuple(sorted(state.writes.items())), find_conflict)
         commit = self._committer.commit_fresh if state.fresh_commit else self._committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
+
+    def _commit_set(self, writes: tuple[tuple[bytes, bytes | None], ...], find_conflict: bool) -> CommitSet:
+        state = self._state
+        reads, spans, rows = state.reads, state.spans, state.scanned_rows
+        if len(reads) > TRANSACTION_KEYS_MAX:
+            spans, rows = spans + [(key, key + b"\x00") for key in reads], rows + len(reads)
+            reads = {}
+        coalesced = coalesce_spans(spans) if spans else ()
+        return CommitSet(state.start_ts, state.priority, tuple(sorted(reads)), coalesced, writes, rows, find_conflict)
+
+    def refresh(self) -> Coro[None]:
+        """Move the snapshot to the present. Raises Aborted if anything in the read set has changed (rule C8)."""
+        state = self._state
+        self._reserve(0, 0)  # This rejects a snapshot, which has no read set.
+        if state.start_ts:
+            state.move_snapshot((yield from self._committer.commit_fresh(self._commit_set((), False), state.timeout)))
 
     def _commit_guarded(self, find_conflict: bool) -> Coro[int]:
         guards = self._state.guards

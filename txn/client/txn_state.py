@@ -55,7 +55,8 @@ class SendQuery(Protocol):
 class TxnState:
     """The timestamps, read set and write buffer that all views of one attempt share.
 
-    1. All reads are at `start_ts`. It is 0 until the first read, or the commit of a blind write, assigns it.
+    1. All reads are at `start_ts`. It is 0 until the first read, or the commit of a blind write, assigns it. Only
+       a refresh changes it after that (rule C8).
     2. `priority` is the `start_ts` of the first attempt, and is passed on to retries.
     3. The read set holds keys whether or not they exist, and the part of each scan that was covered. A point read
        served from the transaction's own writes is not added to it.
@@ -234,6 +235,14 @@ class TxnState:
             if ts is None:
                 raise Unavailable(NO_TIMESTAMP_MESSAGE)
             self._accept_read_ts(ts)
+
+    def move_snapshot(self, start_ts: int) -> None:
+        """Read at a later timestamp from now on, and discard what was fetched early. The read set must hold there."""
+        self.start_ts = self.timestamp = start_ts
+        self._prefetched = {}
+        for ahead in (self.scans or {}).values():
+            ahead.close()
+        self.scans = None
 
     def _accept_read_ts(self, read_ts: int) -> bool:
         """Return whether a read was served at `start_ts`. The first read's timestamp becomes `start_ts`."""

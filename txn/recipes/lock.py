@@ -1,5 +1,6 @@
 """Locks, leaderships and semaphore permits, which are all places in a line of entries (rules D1 and D3)."""
 
+from contextlib import suppress
 from struct import Struct
 from typing import Final
 
@@ -52,6 +53,22 @@ class Contender:
     def guard(self, transaction: KvTransaction) -> Coro[None]:
         """Let `transaction` commit only while the place is held. The returned coroutine raises LockLost."""
         return guard(transaction, self.entry.key, 0 if self.entry.ended.is_set else self.token, self.description)
+
+    def confirm(self) -> Coro[bool]:
+        """Ask the cluster whether the place is still held. Raises Unavailable.
+
+        `held` cannot tell. It is false for a lease that has survived an outage, and true for one that was just revoked.
+        """
+        lease = self.entry.lease
+        if lease is None or self.entry.ended.is_set:
+            return False
+        _, version = yield from self.entry.database.begin().get_versioned(self.entry.key)
+        if version != self.token:
+            return False
+        with suppress(LeaseExpired):
+            if not self.held:  # The entry of an expired lease exists until its cleanup.
+                yield from lease.keep_alive()
+        return not lease.expired
 
     def acquire(self, timeout: float | None) -> Coro[bool]:
         """Join the line and wait for a place. Returns False after `timeout`. Raises LeaseExpired or Unavailable."""

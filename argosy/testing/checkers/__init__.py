@@ -11,6 +11,7 @@ ttl_leases.py            expiry of TTL leases, and the deletion of their keys
 watches.py               the changes that watches report, compared with the applied versions
 etcd.py                  etcd revisions, responses and events, compared with the applied versions
 locks.py                 mutual exclusion, order and fencing of locks, and the groups at a barrier
+advisory_locks.py        mutual exclusion and fencing of PostgreSQL's advisory locks
 queues.py                consumption of queue items, and the order of unique ids
 sql_ledger.py            consistency of the tables of the `sql` workload
 sql_indexes.py           consistency of SQL indexes with their tables

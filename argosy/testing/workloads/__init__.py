@@ -18,6 +18,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sets        sets.py             inserts into spans that are being scanned; no element is lost
     sql         sql/                transfers between SQL rows, while indexes are built and dropped
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
+    sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
     sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     turns       counters.py         `counters` with long queues on few keys, and clients that stall or give up
@@ -67,6 +68,12 @@ def _create_sql_keys_workload(rng: Random, clock: Callable[[], float]) -> Worklo
     return SqlKeysWorkload(rng, clock)
 
 
+def _create_sql_locks_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.advisory import AdvisoryLockWorkload
+
+    return AdvisoryLockWorkload(rng, clock)
+
+
 def _create_sql_schema_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
 
@@ -99,4 +106,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "bulk": BulkWorkload,
     "backups": BackupWorkload,
     "etcd": _create_etcd_workload,
+    "sql-locks": _create_sql_locks_workload,
 }

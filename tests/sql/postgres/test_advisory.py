@@ -1,5 +1,7 @@
 """Advisory locks and pg_sleep."""
 
+import pytest
+
 from argosy.node.base.coroutine import Gather, Wait
 from argosy.txn.client.commit.committer import TxnCommitter
 from tests.sql.support.postgres_client import simple_query
@@ -46,9 +48,7 @@ def test_transaction_sees_the_writes_of_the_lock_s_previous_holder(pg):
 
 def test_nothing_is_written_after_a_lock_was_lost(pg):
     pg("CREATE TABLE t (n integer); SELECT pg_advisory_lock(1)")
-    (hold,) = pg.session._state.locks.holds.values()
-    entry = hold.contender.entry
-    pg.wait(entry.database.delete(entry.key))
+    lose_lock(pg)
     assert {pg.error(each).state for each in ("INSERT INTO t VALUES (1)", "SELECT 1; INSERT INTO t VALUES (1)")} == {
         "55P03"
     }
@@ -96,3 +96,59 @@ def test_limit_stops_a_query_before_it_locks_further_rows(pg):
     newest = "SELECT k FROM (SELECT k FROM jobs ORDER BY -k) j WHERE pg_try_advisory_lock(k) LIMIT 1"
     assert (pg(newest), other(newest)) == ([(300,)], [(299,)])
     pg.wait(other.session.close())
+
+
+def entry_of(pg):
+    (hold,) = pg.session._state.locks.holds.values()
+    return hold.contender.entry
+
+
+def lose_lock(pg):
+    """Delete the entry as the cleanup of its lease would, without the session noticing."""
+    pg.wait(entry_of(pg).database.delete(entry_of(pg).key))
+
+
+@pytest.mark.parametrize("function", ["try_advisory_lock", "try_advisory_xact_lock", "advisory_lock"])
+def test_lost_lock_is_not_granted_again_before_it_is_unlocked(pg, function):
+    other = pg.connect()
+    pg("SELECT pg_advisory_lock(1)")
+    lose_lock(pg)
+    other("SELECT pg_advisory_lock(1)")
+    assert pg.error(f"SELECT pg_{function}(1)").state == "55P03"
+    pg.wait(other.session.close())
+    assert pg.error(f"SELECT pg_{function}(1)").state == "55P03"
+    assert pg("SELECT pg_advisory_unlock(1); SELECT pg_try_advisory_xact_lock(1)") == [(True,)]
+
+
+def test_lock_whose_lease_has_survived_an_outage_is_still_held(pg):
+    pg("SELECT pg_advisory_lock(1)")
+    entry_of(pg).lease.valid_until = 0.0
+    assert pg.value("SELECT pg_try_advisory_lock(1)") and not is_free(pg, 1)
+    entry_of(pg).lease.abandon()
+    assert pg.error("SELECT pg_try_advisory_lock(1)").state == "55P03"
+    pg("SELECT pg_advisory_unlock_all()")
+
+
+@pytest.mark.parametrize(("meanwhile", "state"), [("nothing", None), ("loss", "55P03"), ("write", "40001")])
+def test_transaction_whose_snapshot_is_older_than_its_lock_is_fenced(pg, meanwhile, state):
+    pg("CREATE TABLE t (n integer); CREATE TABLE u (n integer)")
+    for text in ("BEGIN; TABLE u", "SELECT pg_advisory_xact_lock(1)", "INSERT INTO t VALUES (1)"):
+        pg(text)
+    if meanwhile == "loss":
+        lose_lock(pg)
+    elif meanwhile == "write":
+        pg.connect()("INSERT INTO u VALUES (1)")
+    assert pg("COMMIT") == "COMMIT" if state is None else pg.error("COMMIT").state == state
+    assert pg("TABLE t") == ([] if state else [(1,)]) and is_free(pg, 1)
+
+
+def test_statement_that_takes_a_lock_commits_its_writes(pg):
+    pg("CREATE TABLE t (n integer)")
+    assert pg("INSERT INTO t SELECT count(*) FROM t HAVING pg_try_advisory_xact_lock(1) RETURNING n") == [(0,)]
+
+
+def test_statement_outside_any_transaction_reports_a_lost_lock(pg):
+    pg("SELECT pg_advisory_lock(1)")
+    lose_lock(pg)
+    assert pg.error("CREATE DATABASE shop").state == "55P03"
+    pg("SELECT pg_advisory_unlock_all()")

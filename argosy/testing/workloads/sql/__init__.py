@@ -3,4 +3,5 @@
 - `transfers`: transfers between rows, while indexes are built and dropped.
 - `keys`: foreign keys and generated keys.
 - `schema`: schema changes and loads under concurrent writes.
+- `advisory`: PostgreSQL's advisory locks. It also needs the `postgres` extra.
 """

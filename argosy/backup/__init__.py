@@ -9,6 +9,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `verify`: the check of backups, and their listing.
 - `jobs`: the drivers of jobs, which alternate between the cluster and files.
 - `export`: the cluster's side of a backup: its hold, its pages, its pace and its timeline.
+- `leases`: the restore of keys with a TTL or a lease.
 - `merge`: the rows that a chain of backups holds at one timestamp.
 - `repository`: the directory of backups.
 - `blocks`: the data files.

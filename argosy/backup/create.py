@@ -109,11 +109,12 @@ def _write(
         yield from _copy(Exporter(database, streams, after, read_ts, hold, options.throttle), staging, options.progress)
     except HistoryCollected as error:
         raise _history_error(base, error.safe_point) from error
-    files, base_id = tuple(each.describe() for each in staging.writers), None if base is None else base.id
-    cluster_id, users = database.router.cluster.hex(), stored_users(rules)
+    *files, leases = [each.describe() for each in staging.writers]
+    cluster_id, base_id = database.router.cluster.hex(), None if base is None else base.id
     manifest = Manifest(
-        *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, users, files, timeline, version
-    )
+        *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, stored_users(rules),
+        tuple(files), timeline, version, leases,
+    )  # fmt: skip
     yield partial(staging.commit, manifest)
     return manifest
 

@@ -8,7 +8,7 @@ from math import inf
 from typing import Any, Final
 
 from argosy.backup.manifest import BackupError, Period
-from argosy.backup.scope import NOT_BACKED_UP, spans_without
+from argosy.backup.scope import LEASE_RECORDS, NOT_BACKED_UP, spans_without
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
 from argosy.node.protocol.messages import Refused
@@ -131,7 +131,12 @@ class SpanReader:
 
     def __init__(self, database: KvDatabase, spans: Sequence[Span], after: int, read_ts: int) -> None:
         self._database = database
-        self._requests = deque(ExportVersions(start, end, after, read_ts, 0) for start, end in spans)
+        self._requests: deque[ExportVersions] = deque()
+        self.extend(spans, after, read_ts)
+
+    def extend(self, spans: Sequence[Span], after: int, read_ts: int) -> None:
+        """Read these spans after the others."""
+        self._requests.extend(ExportVersions(start, end, after, read_ts, 0) for start, end in spans)
 
     @property
     def done(self) -> bool:
@@ -154,13 +159,20 @@ class SpanReader:
 
 
 class Exporter:
-    """The pages of one backup. With `throttle`, it reads one page at a time and pauses while other clients work."""
+    """The pages of one backup. With `throttle`, it reads one page at a time and pauses while other clients work.
+
+    One more stream follows `streams`. It has every lease record that exists at some time from `after` to `read_ts`, so
+    that a restore needs no records from earlier backups, which may be of format 1.
+    """
 
     def __init__(
         self, database: KvDatabase, streams: Sequence[Span], after: int, read_ts: int, hold: GcHold, throttle: bool
     ) -> None:
         self._database, self._hold, self._throttle = database, hold, throttle
         self._readers = [SpanReader(database, spans_without(*each, NOT_BACKED_UP), after, read_ts) for each in streams]
+        records = SpanReader(database, [LEASE_RECORDS] if after else [], 0, after)
+        records.extend([LEASE_RECORDS], after, read_ts)
+        self._readers.append(records)
         self._sampled_ts = read_ts + 1
         self._sampled_at = self._resumed_at = database.context.clock()
         self._is_busy = False

@@ -12,7 +12,7 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, User
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
 
-FORMAT_VERSION: Final = 1
+FORMAT_VERSION: Final = 2
 MANIFEST_BYTES_MAX: Final = 16 << 20
 FILES_MAX: Final = 64
 _MAGIC: Final = b"argosy backup "
@@ -89,7 +89,8 @@ def stored_users(rules: AccessRules) -> tuple[StoredUser, ...]:
 class Manifest(msgspec.Struct, frozen=True):
     """The description of one backup. `base_id` is None and `after` is 0 for a full backup.
 
-    `cluster_version` was read after the timestamp was chosen, so no row is of a later version.
+    `cluster_version` was read after the timestamp was chosen, so no row is of a later version. `leases` describes the
+    file of lease records, which format 1 lacks.
     """
 
     id: Id
@@ -105,11 +106,12 @@ class Manifest(msgspec.Struct, frozen=True):
     files: Annotated[tuple[DataFile, ...], msgspec.Meta(max_length=FILES_MAX)]
     timeline: tuple[Period, ...]
     cluster_version: Count = 1
+    leases: DataFile | None = None
 
     @property
     def size(self) -> int:
-        """The bytes of the data files."""
-        return sum(each.size for each in self.files)
+        """The bytes of the files, apart from the manifest."""
+        return sum(each.size for each in self.files) + (0 if self.leases is None else self.leases.size)
 
     def info(self) -> BackupInfo:
         """Return the summary for users."""
@@ -155,10 +157,10 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
     version, _, checksum = header.removeprefix(_MAGIC).partition(b" ")
     if not header.startswith(_MAGIC) or not version.isdigit() or len(version) > 9:
         raise damaged(path, "it is not the manifest of an Argosy backup")
-    if version != b"%d" % FORMAT_VERSION:
+    if version not in [b"%d" % each for each in range(1, FORMAT_VERSION + 1)]:
         raise BackupError(
             f"{escape_control_chars(str(path))} has backup format {int(version)}, but this version of Argosy reads "
-            f"format {FORMAT_VERSION}; use the version that wrote it, or a newer one"
+            f"formats 1 to {FORMAT_VERSION}; use the version that wrote it, or a newer one"
         )
     if checksum != sha256(body).hexdigest().encode():
         raise damaged(path, "its checksum is wrong")

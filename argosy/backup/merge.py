@@ -70,8 +70,8 @@ def merge_streams(streams: list[Iterator[Version]], resources: ExitStack) -> Ite
     return iter(heapq.merge(*streams, key=_KEY))
 
 
-class AttachedVersions:
-    """The versions that were written with a lease, which are those with an attachment row of the same timestamp."""
+class Sorter:
+    """An external sort of versions by key. Methods raise `OSError`."""
 
     def __init__(self, resources: ExitStack) -> None:
         self._resources = resources
@@ -79,17 +79,17 @@ class AttachedVersions:
         self._buffer: list[Version] = []
         self._size = 0
 
-    def add(self, range_key: bytes, commit_ts: int) -> None:
-        """Note an attachment row with the value `range_key`."""
-        self._buffer.append((range_key, commit_ts, None))
-        self._size += len(range_key) + ROW_OVERHEAD_BYTES
+    def add(self, version: Version) -> None:
+        """Add a version."""
+        self._buffer.append(version)
+        self._size += len(version[0]) + len(version[2] or b"") + ROW_OVERHEAD_BYTES
         if self._size >= SORT_BYTES:
             self._runs.append(_spill(sorted(self._buffer, key=_KEY), self._resources))
             self._buffer, self._size = [], 0
 
     def by_key(self) -> Iterator[Version]:
-        """Return the versions in key order, without values."""
-        return merge_streams([*self._runs, iter(sorted(self._buffer, key=_KEY))], self._resources)
+        """Yield the versions in key order."""
+        yield from merge_streams([*self._runs, iter(sorted(self._buffer, key=_KEY))], self._resources)
 
 
 def visible_versions(versions: Iterable[Version], read_ts: int) -> Iterator[Version]:
@@ -102,13 +102,17 @@ def visible_versions(versions: Iterable[Version], read_ts: int) -> Iterator[Vers
                 yield version
 
 
-def without_attached(versions: Iterable[Version], attached: Iterator[Version]) -> Iterator[Version]:
-    """Yield the versions that are not in `attached` (rule E5). Both inputs are sorted by key."""
-    candidate = next(attached, None)
+def with_attachments(
+    versions: Iterable[Version], attachments: Iterator[Version]
+) -> Iterator[tuple[Version, bytes | None]]:
+    """Yield each version with the value of the attachment of the same key and timestamp (rule E5), or else None.
+
+    Both inputs are sorted by key.
+    """
+    candidate = next(attachments, None)
     for version in versions:
-        is_attached = False
+        attachment = None
         while candidate is not None and candidate[0] <= version[0]:
-            is_attached = is_attached or candidate[:2] == version[:2]
-            candidate = next(attached, None)
-        if not is_attached:
-            yield version
+            attachment = candidate[2] if candidate[:2] == version[:2] else attachment
+            candidate = next(attachments, None)
+        yield version, attachment

@@ -16,12 +16,13 @@ from pathlib import Path
 from typing import IO, Final
 
 from argosy.backup.blocks import BlockWriter, read_blocks
-from argosy.backup.manifest import MANIFEST_BYTES_MAX, BackupError, Manifest, damaged, decode_manifest
+from argosy.backup.manifest import MANIFEST_BYTES_MAX, BackupError, DataFile, Manifest, damaged, decode_manifest
 from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
 from argosy.node.base.terminal import escape_control_chars
 from argosy.txn.evaluation.export import Version
 
 MANIFEST_FILE: Final = "manifest"
+LEASES_FILE: Final = "leases"
 LOCK_FILE: Final = "backup.lock"
 STAGING_DIRECTORY: Final = "unfinished"
 WRITEBACK_BYTES: Final = 16 << 20
@@ -99,19 +100,31 @@ class Repository:
                 raise damaged(self.path, f"backup {base.number} is not the one that backup {later.number} extends")
             chain.append(base.without_timeline())
         for manifest in chain:
-            for index, file in enumerate(manifest.files):
-                path = _data_path(self.directory(manifest.number), index)
+            for path, file in (*self._data_files(manifest), *self._lease_files(manifest)):
                 with file_errors("read", path):
                     if (size := path.stat().st_size) != file.size:
                         raise damaged(path, f"it has {size} bytes instead of {file.size}")
         return chain[::-1]
 
     def blocks(self, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
-        """Yield the versions and the stored size of each block of a backup, in key order."""
-        for index, file in enumerate(manifest.files):
-            path = _data_path(self.directory(manifest.number), index)
-            with file_errors("read", path), _open_regular(path) as stream:
-                yield from read_blocks(stream, file, path)
+        """Yield the versions and the stored size of each block of a backup's data files, in key order."""
+        return _read_files(self._data_files(manifest))
+
+    def lease_blocks(self, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
+        """Yield the versions and the stored size of each block of a backup's lease file, if it has one."""
+        return _read_files(self._lease_files(manifest))
+
+    def _data_files(self, manifest: Manifest) -> list[tuple[Path, DataFile]]:
+        return [(_data_path(self.directory(manifest.number), index), file) for index, file in enumerate(manifest.files)]
+
+    def _lease_files(self, manifest: Manifest) -> list[tuple[Path, DataFile]]:
+        return [] if manifest.leases is None else [(self.directory(manifest.number) / LEASES_FILE, manifest.leases)]
+
+
+def _read_files(files: list[tuple[Path, DataFile]]) -> Iterator[tuple[list[Version], int]]:
+    for path, file in files:
+        with file_errors("read", path), _open_regular(path) as stream:
+            yield from read_blocks(stream, file, path)
 
 
 def _data_path(directory: Path, index: int) -> Path:
@@ -148,10 +161,9 @@ class Staging:
             self._resources.callback(shutil.rmtree, self._path, ignore_errors=True)
 
     def create_files(self, count: int) -> None:
-        """Create the data files, and fill `writers`."""
+        """Create `count` data files and then the lease file, and fill `writers`."""
         with file_errors("write", self._path):
-            for index in range(count):
-                path = _data_path(self._path, index)
+            for path in (*(_data_path(self._path, index) for index in range(count)), self._path / LEASES_FILE):
                 stream = open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600))  # noqa: SIM115
                 self._resources.callback(_discard, stream)
                 self.writers.append(BlockWriter(stream))

@@ -15,22 +15,23 @@ from typing import Final
 
 from argosy.backup.export import SpanReader, call_pd, closed_timestamp
 from argosy.backup.jobs import Job, Progress
+from argosy.backup.leases import LeaseLoader, live_ttls, under_lease
 from argosy.backup.manifest import BackupError, Manifest
-from argosy.backup.merge import (
-    ROW_OVERHEAD_BYTES,
-    AttachedVersions,
-    Spool,
-    merge_streams,
-    visible_versions,
-    without_attached,
-)
+from argosy.backup.merge import ROW_OVERHEAD_BYTES, Sorter, Spool, merge_streams, visible_versions, with_attachments
 from argosy.backup.repository import Repository, StrPath, file_errors
 from argosy.backup.scope import ATTACHMENTS, NOT_RESTORED, spans_without
 from argosy.backup.selection import RestoreTarget, select_target
 from argosy.backup.verify import checked_blocks
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
-from argosy.ranges.base.keys import ETCD_SPACE, MAX_KEY, SYSTEM_SPACE, format_range_key, is_valid_key
+from argosy.ranges.base.keys import (
+    COORDINATION_SPACE,
+    ETCD_SPACE,
+    MAX_KEY,
+    SYSTEM_SPACE,
+    format_range_key,
+    is_valid_key,
+)
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -40,6 +41,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.etcd.rows import restored_row
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.evaluation.export import Version
+from argosy.txn.leases.records import attachment_lease_id
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 
@@ -96,7 +98,9 @@ class Restore:
 
     def __init__(self, source: StrPath, options: RestoreOptions, resources: ExitStack) -> None:
         self._repository, self._options, self._resources = Repository(source), options, resources
-        self._attached = AttachedVersions(resources)
+        self._attachments = Sorter(resources)  # the attached key, the timestamp and the key of each attachment row
+        self._expiring = Sorter(resources)
+        self._ttls: dict[int, float] = {}
         self._floor = self._bytes_read = self._total_bytes = 0
         self._has_etcd_keys = False
 
@@ -114,11 +118,19 @@ class Restore:
             )
 
     def verify(self) -> Job[None]:
-        """Check every file of the chain, and collect its attachment rows on the way."""
+        """Check every file of the chain, and collect its attachment rows and TTLs."""
         blocks, done = checked_blocks(self._repository, self._target.chain), 0
         while size := (yield partial(self._verify_block, blocks)):
             done += size
             self._options.progress("verifying", done, self._total_bytes)
+        self._ttls = yield self._read_ttls
+
+    def _read_ttls(self) -> dict[int, float]:
+        for each in self._target.chain:
+            self._bytes_read += 0 if each.leases is None else each.leases.size
+        last = self._target.chain[-1]
+        records = (version for versions, _ in self._repository.lease_blocks(last) for version in versions)
+        return live_ttls(records, last.after, self._target.timestamp)
 
     def _verify_block(self, blocks: Iterator[tuple[list[Version], int]]) -> int:
         (versions, size), (start, end) = next(blocks, ([], 0)), ATTACHMENTS
@@ -128,7 +140,7 @@ class Restore:
             with file_errors("write", "a temporary file"):
                 for key, commit_ts, value in versions:
                     if start <= key < end and value is not None and is_valid_key(value):
-                        self._attached.add(value, commit_ts)
+                        self._attachments.add((value, commit_ts, key[1:]))
         return size
 
     def _check_version(self, version: int) -> None:
@@ -190,10 +202,20 @@ class Restore:
                 yield call_pd(database, SetRestoreMarker(marker, marker, 0))  # Another attempt may have taken over.
                 rows += yield database.with_keyspace(chunk[0]).bulk_load(chunk[1])
                 self._options.progress("restoring", done, self._total_bytes)
+        rows += yield from self._load_expiring(database, marker)
         if self._has_etcd_keys:
             yield _forget_etcd_history(EtcdStore(database))
         yield call_pd(database, SetRestoreMarker(marker, b"", 0))
         return RestoreInfo(target.chain[-1].number, target.timestamp, target.precision, rows)
+
+    def _load_expiring(self, database: KvDatabase, marker: bytes) -> Job[int]:
+        """Write the keys that `_rows` has set aside. They come last, so that little of their TTL passes meanwhile."""
+        loader, rows = LeaseLoader(database, self._ttls, self._expiring.by_key()), 0
+        with file_errors("read", "a temporary file"):
+            while groups := (yield loader.next_round):
+                yield call_pd(database, SetRestoreMarker(marker, marker, 0))
+                rows += yield loader.write(groups)
+        return rows
 
     def _next_chunk(self, chunks: Iterator[Chunk]) -> Chunk | None:
         with file_errors("write", "a temporary file"):
@@ -205,14 +227,19 @@ class Restore:
             yield from versions
 
     def _rows(self) -> Iterator[Version]:
-        """Yield the rows to write. The SQL catalog and system keys come last, so that no table appears half filled."""
+        """Yield the permanent rows. The SQL catalog and system keys come last, so that no table appears half filled."""
         merged = merge_streams([self._versions(each) for each in reversed(self._target.chain)], self._resources)
         catalog, system = Spool(self._resources), Spool(self._resources)
-        for version in without_attached(visible_versions(merged, self._target.timestamp), self._attached.by_key()):
+        visible = visible_versions(merged, self._target.timestamp)
+        for version, attachment in with_attachments(visible, self._attachments.by_key()):
             key = version[0]
             if key[0] in _SPACES_WITH_EXCLUSIONS and any(start <= key < end for start, end in NOT_RESTORED):
                 continue
-            if key < DATA_START:
+            if attachment is not None:
+                # Locks, claims and registrations stay out, because their holders are not clients of the new cluster.
+                if (lease_id := attachment_lease_id(attachment)) in self._ttls and key[:1] != COORDINATION_SPACE:
+                    self._expiring.add(under_lease(version, lease_id))
+            elif key < DATA_START:
                 system.add(version)
             elif key.startswith(SQL_CATALOG_PREFIX):
                 catalog.add(version)

@@ -9,12 +9,14 @@ from argosy.txn.gc.holds import HOLDS_END, HOLDS_START
 from argosy.txn.gc.safe_point import SAMPLES_KEY
 from argosy.txn.leases.records import ATTACHMENTS_END, ATTACHMENTS_START, RECORDS_END, RECORDS_START
 
-# The rows that describe only the cluster that holds them, in key order.
+# A backup keeps these rows in a file of their own, from which a restore takes the TTLs.
+LEASE_RECORDS: Final = (COORDINATION_SPACE + RECORDS_START, COORDINATION_SPACE + RECORDS_END)
+# The rows that the data files lack, in key order. They describe only the cluster that holds them.
 NOT_BACKED_UP: Final = (
     (SYSTEM_SPACE + HOLDS_START, SYSTEM_SPACE + HOLDS_END),
     (SYSTEM_SPACE + URLS_START, SYSTEM_SPACE + URLS_END),
     (SYSTEM_SPACE + SAMPLES_KEY, SYSTEM_SPACE + SAMPLES_KEY + b"\x00"),
-    (COORDINATION_SPACE + RECORDS_START, COORDINATION_SPACE + RECORDS_END),
+    LEASE_RECORDS,
 )
 # A restore does not write these rows. It needs them to recognize the keys that are attached to a lease.
 ATTACHMENTS: Final = (COORDINATION_SPACE + ATTACHMENTS_START, COORDINATION_SPACE + ATTACHMENTS_END)

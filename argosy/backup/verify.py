@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from argosy.backup.jobs import Progress, ignore_progress
 from argosy.backup.manifest import BackupInfo, Manifest, damaged
 from argosy.backup.repository import Repository, StrPath
+from argosy.backup.scope import LEASE_RECORDS
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SHORT_KEY_BYTES_MAX, is_valid_key
 from argosy.txn.evaluation.export import Version
@@ -62,4 +63,9 @@ def checked_blocks(repository: Repository, manifests: Sequence[Manifest]) -> Ite
                         repository.directory(manifest.number), f"the row {key[:60]!r} is invalid or misplaced"
                     )
                 previous_key, previous_ts = key, commit_ts
+            yield versions, size
+        for versions, size in repository.lease_blocks(manifest):
+            for key, commit_ts, _ in versions:
+                if not (LEASE_RECORDS[0] <= key < LEASE_RECORDS[1] and 0 < commit_ts <= newest):
+                    raise damaged(repository.directory(manifest.number), f"the lease record {key[:60]!r} is invalid")
             yield versions, size

@@ -67,12 +67,11 @@ def write(db: argosy.Database) -> None:
     run(store.compact(revision))
 
 
-def verify(db: argosy.Database, has_lease: bool = True) -> None:
-    """Check and use everything that `write` stored, and revoke its lease. A restore leaves the lease out."""
+def verify(db: argosy.Database, lease_id: int = LEASE_ID) -> None:
+    """Check and use everything that `write` stored, and revoke its lease. A restore changes `lease_id`."""
     run, store = db.runner.run, EtcdStore(db._core)
-    if has_lease:
-        assert [each.lease for each in run(store.range(RangeRequest(b"leased"))).kvs] == [LEASE_ID]
-        run(store.leases.revoke(LEASE_ID))
+    assert [each.lease for each in run(store.range(RangeRequest(b"leased"))).kvs] == [lease_id]
+    run(store.leases.revoke(lease_id))
     new, old = run(store.range(RangeRequest(ALL_KEYS, ALL_KEYS))).kvs
     assert [(each.key, each.value, each.version) for each in (new, old)] == [(b"new", b"1", 1), (b"old", b"2", 2)]
     assert old.create_revision < new.create_revision < old.mod_revision

@@ -1,10 +1,11 @@
-"""`backup1` is a full and an incremental backup in format 1. Every release must restore it, so never rewrite it."""
+"""`backupN` is a full and an incremental backup in format N. Every release must restore them, so never rewrite one."""
 
 from contextlib import closing
 from pathlib import Path
 
 import argosy
 from argosy import dbapi
+from tests.argosy.backup.test_expiring_keys import ttls_in_hours
 from tests.compat import dataset8
 
 FIXTURE = Path(__file__).with_name("backup1")
@@ -24,10 +25,18 @@ def test_format_1_restores(tmp_path):
         ]
 
 
+def test_format_2_restores(tmp_path):
+    argosy.restore(FIXTURE.with_name("backup2"), tmp_path)
+    with argosy.open(tmp_path) as db:
+        assert dict(db.scan()) == {b"kept": b"1", b"day": b"2", b"year": b"3"}
+        assert ttls_in_hours(db) == {b"day": 24, b"year": 365 * 24}
+
+
 def test_etcd_keys_and_postgres_objects_survive_a_restore(tmp_path):
     with argosy.open(tmp_path / "source") as db:
         dataset8.write(db)
         db.backup(tmp_path / "backup", throttle=False)
     argosy.restore(tmp_path / "backup", tmp_path / "restored")
     with argosy.open(tmp_path / "restored") as db:
-        dataset8.verify(db, has_lease=False)
+        (lease,) = db.leases()
+        dataset8.verify(db, lease.id)

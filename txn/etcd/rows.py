@@ -42,9 +42,11 @@ def replaced_revision(row: bytes) -> int:
     return int(ENVELOPE.unpack_from(row)[3]) if len(row) >= ENVELOPE_BYTES else 0
 
 
-def restored_row(row: bytes, commit_ts: int) -> bytes:
+def restored_row(row: bytes, commit_ts: int, lease: int = 0) -> bytes:
     """Return a form of a stored value that keeps its create revision when it is committed again (rule G7)."""
-    return pack(unpack(b"", row, commit_ts), 0)
+    kv = unpack(b"", row, commit_ts)
+    kv.lease = lease
+    return pack(kv, 0)
 
 
 def pack_compaction(revision: int) -> bytes:

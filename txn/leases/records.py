@@ -79,6 +79,11 @@ def attachment_span(lease_id: int) -> tuple[bytes, bytes]:
     return prefix + b"/", prefix + b"0"
 
 
+def attachment_lease_id(key: bytes) -> int:
+    """Return the lease id in the key of an attachment row."""
+    return int.from_bytes(key[len(ATTACHMENTS_START) :][:ID_BYTES], "big")
+
+
 def cleanup_marker_key(lease_id: int) -> bytes:
     """Return the key that the cleanup of a lease deletes, so that attaching transactions conflict with it."""
     return attachment_span(lease_id)[0]

@@ -132,7 +132,7 @@ class BackupWorkload(Workload):
         if self.rng.random() < (0.1 if after else 0.5):
             yield Sleep(SLOW_SECONDS)
         exporter = Exporter(database, streams, after, read_ts, hold, throttle=True)
-        files: list[list[Version]] = [[] for _ in streams]
+        files: list[list[Version]] = [[] for _ in range(len(streams) + 1)]
         try:
             while not exporter.done:
                 for index, versions in (yield from exporter.next_pages()):
@@ -143,7 +143,7 @@ class BackupWorkload(Workload):
             self._chains.append([])
             outcome = "collected"
         else:
-            chain.append(_Backup(after, read_ts, [version for file in files for version in file]))
+            chain.append(_Backup(after, read_ts, [version for file in files[:-1] for version in file]))
             outcome = "incremental" if after else "full"
         self.outcomes[outcome] = self.outcomes.get(outcome, 0) + 1
         if self.rng.random() < 0.98:  # Otherwise the backup's process has died.

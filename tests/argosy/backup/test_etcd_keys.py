@@ -22,12 +22,14 @@ def test_keys_keep_their_age_and_clients_must_list_again(tmp_path):
     with argosy.open(":memory:") as db:
         db.restore(tmp_path / "backups")
         store, run = EtcdStore(db._core), db.runner.run
-        after = run(store.range(EVERYTHING))
-        for old, new in zip(before.kvs[:2], after.kvs, strict=True):
+        after, (lease,) = run(store.range(EVERYTHING)), run(store.leases.list_all()).leases
+        for old, new in zip(before.kvs, after.kvs, strict=True):
             assert before.revision < new.mod_revision < after.revision
-            new.mod_revision = old.mod_revision
+            assert new.lease == (lease if old.lease else 0)
+            new.mod_revision, new.lease = old.mod_revision, old.lease
             assert new == old
-        assert run(store.leases.list_all()).leases == []
+        state = run(store.leases.time_to_live(lease, keys=True))
+        assert (state.granted_ttl, state.keys) == (600, [b"leased"])
         with pytest.raises(Compacted):
             run(store.range(RangeRequest(b"a", revision=before.revision)))
         watch = EtcdWatch(store, WatchCreateRequest(b"a", start_revision=before.revision + 1))

@@ -38,7 +38,9 @@ def rewrite_manifest(backups, number, /, **changes):
     (backups / f"{number:06d}" / "manifest").write_bytes(manifest.encode())
 
 
-def test_any_changed_truncated_or_missing_file_is_refused(backups):
+@pytest.mark.parametrize("name", ["backup1", "backup2"])
+def test_any_changed_truncated_or_missing_file_is_refused(tmp_path, name):
+    backups = Path(shutil.copytree(FIXTURE.with_name(name), tmp_path / "backups"))
     for path in sorted(backups.glob("0*/*")):
         content = path.read_bytes()
         for offset in range(0, len(content), 23):
@@ -59,8 +61,8 @@ def test_any_changed_truncated_or_missing_file_is_refused(backups):
 def test_a_broken_chain_is_refused_but_spares_earlier_backups(backups):
     rewrite_manifest(backups, 2, base_id="0" * 32)
     refused(backups, "not the one")
-    (backups / "000002" / "manifest").write_bytes(b"argosy backup 2 \n")
-    refused(backups, "format 2")
+    (backups / "000002" / "manifest").write_bytes(b"argosy backup 3 \n")
+    refused(backups, "format 3")
     assert select_target(Repository(backups), None, 1).chain[0].info() == argosy.verify_backup(backups, backup=1)[0]
     shutil.copy(FIXTURE / "000002" / "manifest", backups / "000002")
     shutil.rmtree(backups / "000001")

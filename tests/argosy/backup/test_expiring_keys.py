@@ -1,0 +1,93 @@
+"""The restore of keys with a TTL or a lease."""
+
+import msgspec
+import pytest
+
+import argosy
+from argosy.backup import leases, manifest, merge
+from argosy.backup.repository import Repository
+from argosy.bench.harness.cluster import wait_for
+from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.records import LeaseRecord, record_range_key
+
+HOUR = 3_600
+
+
+def ttls_in_hours(db):
+    """Return the TTL of each key that expires."""
+    client = lease_client(db._core)
+    return {key[1:]: round(each.ttl / HOUR) for each in db.leases() for key in db.runner.run(client.keys(each.id))}
+
+
+def restored_ttls(source, **options):
+    """Return the TTL of each restored key, or None for a permanent one."""
+    with argosy.open(":memory:") as db:
+        db.restore(source, **options)
+        return dict.fromkeys(dict(db.scan())) | ttls_in_hours(db)
+
+
+@pytest.fixture
+def db():
+    with argosy.open(":memory:") as database:
+        yield database
+
+
+def test_every_point_of_a_chain_has_the_ttls_of_that_time(db, tmp_path):
+    lease = db.lease(2 * HOUR)
+    db.put("year", "", ttl=365 * 24 * HOUR)
+    db.put("changed", "", ttl=HOUR)
+    db.put("leased", "", lease=lease)
+    db.backup(tmp_path)
+    db.backup(tmp_path)
+    extended = db.put("changed", "", ttl=5 * HOUR)
+    lease.revoke()
+    permanent = db.put("changed", "")
+    db.backup(tmp_path)
+    first = {b"year": 365 * 24, b"changed": 1, b"leased": 2}
+    assert restored_ttls(tmp_path, backup=1) == restored_ttls(tmp_path, at=extended - 1) == first
+    assert restored_ttls(tmp_path, at=extended) == first | {b"changed": 5}
+    assert restored_ttls(tmp_path, at=permanent - 1) == {b"year": 365 * 24, b"changed": 5}
+    assert restored_ttls(tmp_path) == {b"year": 365 * 24, b"changed": None}
+
+
+def test_restored_key_expires(db, tmp_path):
+    db.backup(tmp_path / "backups")
+    version = db.put("brief", "", ttl=1)
+    db.backup(tmp_path / "backups")
+    argosy.restore(tmp_path / "backups", tmp_path / "new", at=version)
+    with argosy.open(tmp_path / "new") as new:
+        wait_for("the key to expire", lambda: not new.count() and not new.leases())
+
+
+def test_keys_of_a_lease_stay_together_across_transactions_and_sort_runs(db, tmp_path, monkeypatch):
+    monkeypatch.setattr(leases, "TRANSACTION_KEYS", 2)
+    monkeypatch.setattr(leases, "CONCURRENCY", 2)
+    monkeypatch.setattr(merge, "SORT_BYTES", 500)
+    granted = [db.lease(hours * HOUR) for hours in (1, 2, 3)]
+    with db.transaction() as tx:
+        for number in range(30):
+            tx.put(f"key{number}", str(number), lease=granted[number % 3])
+    db.backup(tmp_path)
+    with argosy.open(":memory:") as new:
+        assert new.restore(tmp_path).rows == 30
+        assert (list(new.scan()), ttls_in_hours(new), len(new.leases())) == (list(db.scan()), ttls_in_hours(db), 3)
+
+
+def test_incremental_backup_supplies_the_ttls_that_a_chain_of_format_1_lacks(db, tmp_path, monkeypatch):
+    db.put("old", "", ttl=HOUR)
+    db.backup(tmp_path)
+    old = msgspec.structs.replace(Repository(tmp_path).manifest(1), leases=None)
+    with monkeypatch.context() as patch:
+        patch.setattr(manifest, "FORMAT_VERSION", 1)
+        (tmp_path / "000001" / "manifest").write_bytes(old.encode())
+    (tmp_path / "000001" / "leases").unlink()
+    assert restored_ttls(tmp_path) == {}
+    assert db.backup(tmp_path).base == 1
+    assert restored_ttls(tmp_path) == {b"old": 1}
+
+
+def test_lease_that_awaits_its_cleanup_is_not_live():
+    live, expired = LeaseRecord(False, 2_000).pack(), LeaseRecord(True, 2_000).pack()
+    key = record_range_key(7)
+    records = [(key, 5, live), (key, 40, live), (key, 30, None), (key, 20, expired)]
+    assert [leases.live_ttls(records, 10, ts) for ts in (10, 20, 30, 40)] == [{7: 2.0}, {}, {}, {7: 2.0}]

@@ -20,7 +20,7 @@ from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_r
 from argosy.sql.functions.accumulators import ArrayCollector, Collector, ordered
 from argosy.sql.functions.accumulators import Count as Count
 from argosy.sql.functions.library.json_values import STYLES, assemble
-from argosy.sql.functions.signature import check_text_length
+from argosy.sql.functions.signature import check_length, check_text_length
 from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS, Regression, median
 
 
@@ -149,16 +149,22 @@ class StringAgg(Count):
     holds_values = True
 
     def __init__(self, separator: str) -> None:
-        self.total = None
+        self._parts: list[str] = []
+        self._length = -len(separator)
         self._separator = separator
 
     def update(self, values: list[Any]) -> None:
-        """Add a batch of non-NULL values."""
+        """Add a batch of non-NULL values. Raises 22003 if the text gets too long."""
         if values:
-            batch_text = self._separator.join(values)
-            self.total = check_text_length(
-                batch_text if self.total is None else self.total + self._separator + batch_text
-            )
+            self._length += sum(map(len, values)) + len(values) * len(self._separator)
+            check_length(self._length)
+            self._parts.append(self._separator.join(values))
+
+    def result(self) -> Any:
+        """Return the text, or None if there were no values."""
+        if len(self._parts) > 1:  # A window asks after each row, and then only the new parts are left to join.
+            self._parts = [self._separator.join(self._parts)]
+        return self._parts[0] if self._parts else None
 
 
 class Variance(Count):

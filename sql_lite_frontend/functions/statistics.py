@@ -84,4 +84,9 @@ ORDERED_SET_AGGREGATES: dict[str, Callable[[], Count]] = {
 
 def median() -> Count:
     """Return an accumulator for MEDIAN."""
-    return Collector(lambda values: _interpolate(sorted(values), 0.5))
+    return Collector(_median)
+
+
+def _median(values: list[Any]) -> float:
+    values.sort()  # A window asks after each row, and then only the new values are out of order.
+    return _interpolate(values, 0.5)

@@ -114,8 +114,8 @@ def _sliding_factory(aggregate: plan.Aggregate) -> Callable[[], SlidingCount] | 
         return lambda: SlidingSum(Type.NUMERIC, False)
     if name in ("sum", "avg") and argument is not None and argument.type in NUMBER_TYPES:
         return lambda: SlidingSum(argument.type, name == "avg")
-    if name in ("min", "max", "bool_and", "bool_or"):
-        return lambda: SlidingExtreme(lt if name in ("min", "bool_and") else gt)
+    if name in ("min", "max", "bool_and", "every", "bool_or"):
+        return lambda: SlidingExtreme(gt if name in ("max", "bool_or") else lt)
     return None
 
 

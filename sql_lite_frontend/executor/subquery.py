@@ -1,16 +1,20 @@
 """Subquery evaluation: once per statement if uncorrelated, otherwise once per combination of outer values.
 
+A correlated subquery that calls a volatile function runs for every outer row.
+
 Cardinality and data errors (SQLSTATE classes 21 and 22) are stored as the result and raised only when the result is
 used, because a CASE may never use it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate
+from argosy.sql.base.arrays import ELEMENTS_MAX, Array, accumulate
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.interval import Interval
+from argosy.sql.base.types import Type
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.executor.spill.workspace import estimate_row_bytes
@@ -19,6 +23,8 @@ from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
 
 DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
+# Equal values of these types can differ in a way that a subquery sees: 1.0 and 1.00, or '1 day' and '24 hours'.
+INEXACT_TYPES = (Type.NUMERIC, Type.EXACT_REAL, Type.REAL, Type.INTERVAL, Type.ANY)
 CorrelationKey = tuple[Any, ...]
 
 
@@ -107,6 +113,7 @@ class ApplyOperator:
     """An operator that appends the result of a correlated subquery to each row.
 
     Results are cached, so the subquery runs once per combination of outer values as long as the cache fits in memory.
+    `cache_key` returns the key in the cache for the outer values. It is None if the subquery is volatile.
     """
 
     def __init__(
@@ -116,12 +123,14 @@ class ApplyOperator:
         node: plan.Apply,
         keys: BatchFunction,
         query: OperatorFactory,
+        cache_key: Callable[[CorrelationKey], CorrelationKey] | None,
     ) -> None:
         self._execution = execution
         self._source = source
         self._kind, self._positions = node.kind, node.positions
         self._keys = keys
         self._query = query
+        self._cache_key = cache_key
         self._results: dict[CorrelationKey, Any] = {}
         self._bytes = 0
         self._pending: Rows = []
@@ -134,12 +143,13 @@ class ApplyOperator:
             self.exhausted = True
             return None
         execution, output = self._execution, Rows()
-        for row, key in zip(rows, self._keys(rows, execution.params), strict=True):
-            if key not in self._results:
+        for row, values in zip(rows, self._keys(rows, execution.params), strict=True):
+            key = () if self._cache_key is None else self._cache_key(values)
+            if self._cache_key is None or key not in self._results:
                 if self._bytes > execution.memory_limit:
                     self._results, self._bytes = {}, 0
                     break
-                result = self._results[key] = yield from self._evaluate(key)
+                result = self._results[key] = yield from self._evaluate(values)
                 self._bytes += _estimate_result_bytes(key, result)
                 yield from execution.workspace.pace(0)
             output.append((*row, self._results[key]))
@@ -162,7 +172,19 @@ def _estimate_result_bytes(key: CorrelationKey, result: Any) -> int:
     return estimate_row_bytes(key) + len(values) * estimate_row_bytes((next(iter(values), None),))
 
 
+def _exact_key(values: CorrelationKey) -> CorrelationKey:
+    return tuple(map(_exact_value, values))
+
+
+def _exact_value(value: object) -> object:
+    if isinstance(value, Array):
+        return value.shape, _exact_key(tuple(value.items))
+    return value.parts if isinstance(value, Interval) else repr(value)
+
+
 def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for an Apply node."""
     keys = compile_projection(node.arguments, node.source.fields)
-    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query)
+    is_inexact = any((each.type.element or each.type) in INEXACT_TYPES for each in node.arguments)
+    cache_key = None if plan.is_volatile(node.query) else _exact_key if is_inexact else tuple
+    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query, cache_key)

@@ -80,7 +80,7 @@ class CodeGenerator:
     def __init__(self, field_refs: Mapping[Field, ast.expr]) -> None:
         self._field_refs = field_refs
         self._count = 0
-        self._let_names: list[str] = []
+        self._let_names: dict[Expression, str] = {}  # by slot
         self._prologue: list[ast.stmt] = []  # statements that run once, before the rows
         self.namespace: dict[str, Any] = {"__builtins__": {}}
 
@@ -121,7 +121,7 @@ class CodeGenerator:
             case "let":
                 return self._let(*expr.arguments)
             case "let_value":
-                return load(self._let_names[-1])
+                return load(self._let_names[expr.arguments[0]])
             case "answer" | "among":
                 return call(self.add_global(SUBQUERY_FUNCTIONS[expr.name]), *map(self.value, expr.arguments))
             case "and" | "or" if expr.nullable:
@@ -143,13 +143,13 @@ class CodeGenerator:
         self._prologue.append(ast.Assign([ast.Name(name, ast.Store())], call(build, load(PARAMS_VAR))))
         return call(self.add_global(in_subquery), self.value(listed.tested), load(name))
 
-    def _let(self, value: Expression, body: Expression) -> ast.expr:
+    def _let(self, value: Expression, body: Expression, slot: Expression) -> ast.expr:
         """Return code that computes `value` and then `body`, which reads that value through let_value."""
         name = self.new_temp()
         assignment = self._assign(name, value)
-        self._let_names.append(name)
+        outer, self._let_names = self._let_names, {**self._let_names, slot: name}
         code = subscript(ast.Tuple([assignment, self.value(body)], ast.Load()), 1)
-        self._let_names.pop()
+        self._let_names = outer
         return code
 
     def _three_valued_logic(self, expr: Operation) -> ast.expr:

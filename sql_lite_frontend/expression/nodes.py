@@ -114,7 +114,7 @@ def is_literal(expression: Expression) -> bool:
         case Constant():
             return True
         case Operation(name, arguments):
-            return name in ("answer", "to_REAL") and is_literal(arguments[0])
+            return name == "literal_column" or (name in ("answer", "to_REAL") and is_literal(arguments[0]))
     return expression.literal
 
 
@@ -131,12 +131,28 @@ def is_volatile(expression: Expression) -> bool:
     return isinstance(expression, Operation) and (expression.volatile or any(map(is_volatile, expression.arguments)))
 
 
-def evaluate_once(value: Expression, build: Callable[[Expression], Expression]) -> Expression:
-    """Return `build(value)`, in which `value` may appear several times but is evaluated only once if it is volatile."""
+def evaluate_once(value: Expression, build: Callable[[Expression], Expression], slot: int = 0) -> Expression:
+    """Return `build(value)`, in which `value` may appear several times but is evaluated only once if it is volatile.
+
+    If `build` makes another such call whose result uses both values, the two calls need different slots.
+    """
     if not is_volatile(value):
         return build(value)
-    body = build(Operation("let_value", (), value.type, value.nullable, volatile=True, declared=value.declared))
-    return Operation("let", (value, body), body.type, body.nullable, declared=body.declared)
+    number = Constant(slot, Type.INTEGER)
+    # A grouping set can still replace a column of `value` by NULL.
+    nullable = value.nullable or bool(referenced_fields(value))
+    body = build(Operation("let_value", (number,), value.type, nullable, volatile=True, declared=value.declared))
+    return Operation("let", (value, body, number), body.type, body.nullable, declared=body.declared)
+
+
+def distinct_copy(value: Expression, number: int) -> Expression:
+    """Return `value` in a form that equals only the copy with the same number, so that the planner keeps them apart."""
+    if not number:
+        return value
+    arguments = value, Constant(number, Type.INTEGER)
+    return Operation(
+        "copy", arguments, value.type, value.nullable, lambda same, _: same, strict=False, declared=value.declared
+    )
 
 
 def referenced_fields(*expressions: Expression | None) -> dict[Field, None]:

@@ -1,4 +1,4 @@
-"""The rule that removes unused columns from scans."""
+"""The rule that removes unused columns from scans and projections. Volatile ones stay, for their effects."""
 
 from dataclasses import replace
 from typing import Any
@@ -31,11 +31,10 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
                 left_lookup=node.left_lookup and replace(node.left_lookup, fields=pruned.left.fields),
             )
         case plan.Project():
-            # An unused column that is only passed on would keep its scan from dropping it.
             kept = [
                 pair
                 for pair in zip(node.expressions, node.fields, strict=True)
-                if pair[1] in needed or not isinstance(pair[0], Field)
+                if pair[1] in needed or nodes.is_volatile(pair[0])
             ]
             node = replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))
             child_needs = nodes.referenced_fields(*node.expressions)
@@ -53,6 +52,8 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
             child_needs = needed | _window_inputs(node)
         case plan.Limit():
             child_needs = needed
+        case plan.Apply() if node.result_field not in needed and not plan.is_volatile(node.query):
+            return _prune(node.source, needed)
         case plan.Apply():
             source_needs = needed | nodes.referenced_fields(*node.arguments)
             query = _prune(node.query, dict.fromkeys(node.query.fields))

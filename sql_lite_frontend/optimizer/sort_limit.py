@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, is_volatile
 from argosy.sql.optimizer.visitor import transform_up
 from argosy.sql.planner import plan
 
@@ -116,7 +116,7 @@ def push_limits(root: Any) -> Any:
 
 
 def _push_limit(node: plan.Limit) -> Any:
-    if node.limit is None or node.limit.nullable:
+    if node.limit is None or node.limit.nullable or is_volatile(node.limit):
         return node
     limit_hint = node.limit
     if node.offset is not None:

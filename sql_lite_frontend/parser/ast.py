@@ -5,7 +5,7 @@ session are defined in sql_lite_frontend/parser/utility/session_ast.py, and the 
 in sql_lite_frontend/parser/query/value_ast.py.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from argosy.sql.base.dialect import Dialect
@@ -120,6 +120,14 @@ class SystemTable:
     location: int = -1
 
 
+class WithQuery:
+    """The definition of a WITH query, which its uses share. The parser counts them in `uses`."""
+
+    def __init__(self, materialized: bool) -> None:
+        self.materialized = materialized
+        self.uses = 0
+
+
 @dataclass(frozen=True, slots=True)
 class DerivedTable:
     """A subquery in FROM, with its alias and any column aliases.
@@ -135,6 +143,7 @@ class DerivedTable:
     location: int = -1
     levels_up: int | None = None
     lateral: bool = False  # whether it sees the FROM items before it
+    definition: WithQuery | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -146,7 +146,8 @@ class QueryParser(QueryBudget):
         if not isinstance(parsed.this, exp.Query | exp.Values):
             raise unsupported(parsed, f"{node_name(parsed.this)} in WITH")
         name, columns = _parse_alias(parsed)
-        self._define_cte(name, columns, partial(self.parse, parsed.this), recursive, location_of(parsed))
+        materialized = bool(parsed.args.get("materialized"))
+        self._define_cte(name, columns, partial(self.parse, parsed.this), recursive, materialized, location_of(parsed))
 
     # -- SELECT -------------------------------------------------------------------------------------------------------
 

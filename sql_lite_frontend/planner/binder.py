@@ -1,6 +1,6 @@
 """The binder, which resolves the names in AST expressions, assigns types and reports type errors."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from argosy.sql.base.dialect import Dialect
@@ -11,7 +11,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
-from argosy.sql.planner.binding.calls import SPECIAL_FORMS, bind_call
+from argosy.sql.planner.binding.calls import COMPARISONS, SPECIAL_FORMS, bind_call
 from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, EnvironmentSource, is_now
 from argosy.sql.planner.binding.coercion import (
     assignment_cast,
@@ -48,6 +48,7 @@ __all__ = [
 ]
 
 BindHook = Callable[[Any], Expression | None]
+SHARED_VOLATILES_MAX = 64  # Each one nests the bound expression one level deeper.
 
 
 class _AnyCase(ast.Column):
@@ -201,20 +202,34 @@ class Binder:
             case ast.Star():
                 raise SqlError("42601", "* cannot be used as a value", node.location)
         assert isinstance(node, ast.Call), f"unknown expression node: {node!r}"
-        shared = _shared_operand(node)
-        return self._bind_call(node) if shared is None else self._bind_sharing(shared, node)
+        shared = [each for each in _shared_operands(node) if id(each) not in self._shared]
+        return self._bind_sharing(shared, node) if shared else self._bind_call(node)
 
-    def _bind_sharing(self, shared: Any, node: ast.Call) -> Expression:
-        """Bind a call that compares one operand several times, so that a volatile operand is evaluated once."""
+    def _bind_sharing(self, shared: Sequence[Any], node: ast.Call) -> Expression:
+        """Bind a call that uses some operands several times, so that each volatile one is evaluated once."""
+        values = {id(each): self.bind(each) for each in shared}
+        volatile = [key for key, value in values.items() if nodes.is_volatile(value)]
+        if len(volatile) > SHARED_VOLATILES_MAX:
+            message = f"a comparison of rows can have at most {SHARED_VOLATILES_MAX} volatile values"
+            raise SqlError("54001", message, node.location, "compute the values in a subquery")
+        first_slot = len(self._shared) + 1
 
-        def build(value: Expression) -> Expression:
-            self._shared[id(shared)] = value
-            try:
+        def build(position: int) -> Expression:
+            if position == len(volatile):
                 return self._bind_call(node)
-            finally:
-                del self._shared[id(shared)]
 
-        return nodes.evaluate_once(self.bind(shared), build)
+            def with_variable(variable: Expression) -> Expression:
+                self._shared[volatile[position]] = variable
+                return build(position + 1)
+
+            return nodes.evaluate_once(values[volatile[position]], with_variable, first_slot + position)
+
+        self._shared |= values
+        try:
+            return build(0)
+        finally:
+            for key in values:
+                del self._shared[key]
 
     def _bind_call(self, node: ast.Call) -> Expression:
         if node.name in AGGREGATES and (len(node.arguments) == 1 or node.name not in ("min", "max")):
@@ -251,14 +266,33 @@ class Binder:
         return require_boolean(self.bind(node), node.location)
 
 
-def _shared_operand(node: ast.Call) -> Any | None:
-    """Return the `x` of `CASE x WHEN …` or of `x BETWEEN …`, which the parser has put into each comparison."""
-    if node.name not in ("case", "and"):
-        return None
-    match node.arguments[:-1:2] if node.name == "case" else node.arguments:
-        case (ast.Call(_, (ast.Call() as first, _)), ast.Call(_, (second, _)), *_) if first is second:
-            return first
-    return None
+def _shared_operands(node: ast.Call) -> list[Any]:
+    """Return the operands that the parser has put into several parts of a call.
+
+    It does that for `CASE x WHEN …`, for BETWEEN and for comparisons of rows. The copies are the same object.
+    """
+    if node.name not in ("case", "and", "or"):
+        return []
+    seen, shared = set[int](), dict[int, Any]()
+    for part in node.arguments[:-1:2] if node.name == "case" else node.arguments:
+        operands = {id(each): each for each in _compared_operands(part)}
+        shared |= {key: each for key, each in operands.items() if key in seen}
+        seen.update(operands)
+    return list(shared.values())
+
+
+def _compared_operands(node: Any) -> Iterator[Any]:
+    """Yield the operands of the comparisons in a condition, except those that cannot be volatile."""
+    if isinstance(node, ast.Call) and node.name in ("and", "or"):
+        for each in node.arguments:
+            yield from _compared_operands(each)
+    elif isinstance(node, ast.Call) and node.name in (*COMPARISONS, "in"):
+        for each in node.arguments:
+            inner = each
+            while isinstance(inner, ast.Cast):
+                inner = inner.argument
+            if isinstance(inner, ast.Call | ast.Subquery):
+                yield each
 
 
 def no_hook(_: Any) -> None:

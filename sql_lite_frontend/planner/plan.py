@@ -6,7 +6,7 @@ executor compiles it into operators.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, is_dataclass
 from typing import Any
 
 from argosy.sql.base.types import Type, TypeInfo
@@ -219,6 +219,7 @@ class Aggregate:
 
     `order` holds (descending, NULL first) for each key of ORDER BY. The argument then includes the values of the keys.
     `accumulator` creates the state of a group, if the aggregate is not one of sql_lite_frontend/functions/aggregate.py.
+    `copy` distinguishes equal calls whose argument is volatile.
     """
 
     name: str
@@ -227,6 +228,7 @@ class Aggregate:
     separator: str | None = None
     order: tuple[tuple[bool, bool], ...] = ()
     accumulator: Any = field(default=None, compare=False)
+    copy: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -424,7 +426,7 @@ class Recursive:
 
 @dataclass(frozen=True, slots=True)
 class WorkTable:
-    """The latest rows of the enclosing recursive query."""
+    """The rows in the parameter at `position`, such as the latest rows of the enclosing recursive query."""
 
     name: str
     position: int
@@ -457,6 +459,22 @@ def walk(node: Any) -> Iterator[Any]:
     while stack:
         yield (node := stack.pop())
         stack += children(node)
+
+
+def is_volatile(part: Any) -> bool:
+    """Return whether a plan, or any part of one, has a volatile expression."""
+    if isinstance(part, Expression):
+        return nodes.is_volatile(part)
+    if isinstance(part, tuple):
+        return any(map(is_volatile, part))
+    if isinstance(part, Table | Index) or not is_dataclass(part):
+        return False
+    return any(is_volatile(getattr(part, name)) for name in part.__dataclass_fields__)
+
+
+def work_tables_read(node: Any) -> set[int]:
+    """Return the parameter positions of the work tables that a plan reads."""
+    return {each.position for each in walk(node) if isinstance(each, WorkTable)}
 
 
 def reads_work_table(node: Any) -> bool:

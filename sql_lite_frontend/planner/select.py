@@ -52,9 +52,9 @@ class SelectPlanner:
         self._row_binder: ClauseBinder = ClauseBinder(
             context, self._scope, lambda node: self._set_calls.bind(node, self._row_binder)
         )
-        aggregate_binder = AggregateBinder(self._row_binder, outer_scope)
+        self._aggregate_binder = aggregate_binder = AggregateBinder(self._row_binder)
         self._group_keys: dict[Expression, Field] = {}
-        self._sets = GroupingSets(self._group_keys, self._row_binder.bind)
+        self._sets = GroupingSets(context, self._group_keys, self._row_binder.bind)
         self._group_binder: ClauseBinder = ClauseBinder(
             context,
             self._scope,
@@ -69,6 +69,7 @@ class SelectPlanner:
         self._aggregates = aggregate_binder.aggregates
         self._from = FromPlanner(context, self._scope, outer_scope)
         self._subquery_fields: list[Field] = []
+        self._equal_outputs: dict[Expression, list[int]] = {}  # the identities of the outputs that have each value
 
     def build(self) -> QueryPlan:
         """Build the plan. Raises SqlError with the position in the text."""
@@ -83,8 +84,8 @@ class SelectPlanner:
         source = self._set_calls.attach(self._row_binder.attach_applies(source))
         self._set_calls.clause = self._group_binder
         self._group_binder.bound_subqueries |= self._row_binder.bound_subqueries
-        expressions = [self._group_binder.bind(each.expression) for each in outputs]
-        select, order, distinct_keys = self._bind_order(outputs)
+        expressions = self._bind_outputs(outputs)
+        select, order, distinct_keys = self._bind_order(outputs, expressions)
         self._windows.allowed = False
         having = None if select.having is None else self._group_binder.bind_condition(select.having)
         if not (keys or select.grouping_sets or self._aggregates or having is not None):
@@ -110,16 +111,40 @@ class SelectPlanner:
         source = self._set_calls.attach(source)
         return finish_query(source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys)
 
-    def _bind_order(self, outputs: list[ast.SelectItem]) -> tuple[ast.Select, list[Expression], int]:
+    def _bind_outputs(self, outputs: list[ast.SelectItem]) -> list[Expression]:
+        self._aggregate_binder.repeats_volatile = True
+        expressions = [self._bind_output(each.expression, self._group_binder) for each in outputs]
+        self._aggregate_binder.repeats_volatile = False
+        return expressions
+
+    def _bind_output(self, node: Any, clause: ClauseBinder) -> Expression:
+        """Bind an output. Equal outputs stay distinct if they are volatile, or if a grouping set can omit one."""
+        value = clause.bind(node)
+        if not self._select.grouping_sets and not nodes.is_volatile(value):
+            return value
+        equal = self._equal_outputs.setdefault(value, [])
+        if id(node) not in equal:
+            equal.append(id(node))
+        return nodes.distinct_copy(value, equal.index(id(node)))
+
+    def _bind_order(
+        self, outputs: list[ast.SelectItem], expressions: list[Expression]
+    ) -> tuple[ast.Select, list[Expression], int]:
         """Return the query with a complete ORDER BY, its bound keys, and how many of them DISTINCT ON covers.
 
         DISTINCT ON needs rows with equal keys to be adjacent, so the keys that ORDER BY omits are appended to it.
         """
-        select, bind = self._select, self._group_binder.bind
-        order = [bind(self._resolve_output_ref(each.expression, outputs)) for each in select.order_by]
+        select = self._select
+        bound = {id(each.expression): value for each, value in zip(outputs, expressions, strict=True)}
+
+        def bind(node: Any) -> Expression:
+            node = self._resolve_output_ref(node, outputs)
+            return bound.get(id(node)) or self._group_binder.bind(node)
+
+        order = [bind(each.expression) for each in select.order_by]
         if not select.distinct_on:
             return select, order, 0
-        keys = {bind(self._resolve_output_ref(each, outputs)): each for each in select.distinct_on}
+        keys = {bind(each): each for each in select.distinct_on}
         missing = [each for each in keys if each not in order]
         order += missing
         count = next((position for position, each in enumerate(order) if each not in keys), len(order))
@@ -161,9 +186,8 @@ class SelectPlanner:
     # -- groups ------------------------------------------------------------------------------------------------------
 
     def _add_group_key(self, node: Any, outputs: list[ast.SelectItem]) -> Expression:
-        key = self._row_binder.bind(
-            node if self._is_group_input(node, outputs) else self._resolve_output_ref(node, outputs)
-        )
+        output = node if self._is_group_input(node, outputs) else self._resolve_output_ref(node, outputs)
+        key = self._row_binder.bind(node) if output is node else self._bind_output(output, self._row_binder)
         field = output_field(key, "key")
         self._group_keys.setdefault(key, replace(field, nullable=True) if self._select.grouping_sets else field)
         return key

@@ -6,16 +6,28 @@ that it uses becomes an extra parameter of its plan. Spans, point reads and limi
 other parameter.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from operator import getitem
 from typing import Any
 
 from argosy.sql.base.arrays import element_declared
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
+from argosy.sql.expression.nodes import (
+    Constant,
+    Expression,
+    Field,
+    Operation,
+    Parameter,
+    referenced_fields,
+    substitute,
+    walk,
+)
 from argosy.sql.expression.quantified import compare_any, row_in_subquery
+from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
@@ -25,6 +37,7 @@ from argosy.sql.planner.binding.site import Site, postgres_rules
 from argosy.sql.storage.catalog import Table
 
 Tables = Mapping[str, Table | None]
+TRIALS_MAX = 2_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,11 +73,33 @@ class PlanContext:
     plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
     init_plans: list[plan.InitPlan] = field(default_factory=list)
     work_tables: list[plan.WorkTable] = field(default_factory=list)
-    shared_queries: dict[ast.Query, tuple[plan.InitPlan, tuple[str, ...]]] = field(default_factory=dict)
+    shared_queries: dict[ast.WithQuery, tuple[plan.InitPlan, tuple[str, ...]]] = field(default_factory=dict)
+    outer_scopes: list["OuterScope"] = field(default_factory=list)
     extra_params: int = 0
     environment_parameter: Parameter | None = None
     uses_session: bool = False
     _subquery_count: int = 0
+    _trial_count: int = 0
+
+    @contextmanager
+    def trial(self, location: int) -> Iterator[None]:
+        """Undo the effects of the binding that is done inside the context.
+
+        Raises 54001 after too many trials, because each level of nested trials doubles the work.
+        """
+        self._trial_count += 1
+        if self._trial_count > TRIALS_MAX:
+            message = f"statement has more than {TRIALS_MAX} aggregates that may belong to an outer query"
+            raise SqlError("54001", message, location)
+        saved = [(each, set(each.correlated), set(each.inherited)) for each in self.outer_scopes]
+        init_plan_count, subquery_count = len(self.init_plans), self._subquery_count
+        yield
+        del self.init_plans[init_plan_count:], self.outer_scopes[len(saved) :]
+        self._subquery_count = subquery_count
+        for scope, correlated, inherited in saved:
+            scope.inherited.intersection_update(inherited)
+            for column in scope.correlated.keys() - correlated:
+                del scope.correlated[column]
 
     def environment(self, session: bool = False) -> Parameter:
         """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""
@@ -99,14 +134,28 @@ class OuterScope:
     """The outer columns that are visible to one subquery.
 
     `correlated` maps the columns that it uses from the directly enclosing query to their parameters. `inherited` holds
-    the parameter positions of the columns that it uses from queries further out.
+    the parameter positions of the columns that it uses from queries further out. `bind` binds an expression in the
+    clause that contains the subquery.
     """
 
-    def __init__(self, context: PlanContext, scope: Scope) -> None:
+    def __init__(self, context: PlanContext, scope: Scope, bind: Callable[[Any], Expression] | None = None) -> None:
         self._context = context
         self._scope = scope
+        self._bind = bind
         self.correlated: dict[Field, Parameter] = {}
         self.inherited: set[int] = set()
+        context.outer_scopes.append(self)
+
+    def aggregate(self, node: ast.Call) -> Expression:
+        """Bind an aggregate in the enclosing query, and return its value inside the subquery. Raises 42803."""
+        if self._bind is None:
+            message = f"aggregate function {node.name} cannot use the columns of an outer query here"
+            raise SqlError("42803", message, node.location, "compute it in a subquery of FROM")
+        value = self._bind(node)
+        if isinstance(self._scope, QueryScope) and (further := self._scope.outer) is not None:
+            parameters = (each for each in walk(value) if isinstance(each, Parameter))
+            self.inherited.update(each.position for each in parameters if further.is_outer_ref(each))
+        return substitute(value, lambda each: self.parameter(each) if isinstance(each, Field) else None)
 
     def resolve(self, column: ast.Column) -> Expression | None:
         """Resolve a column of an enclosing query to a parameter, or return None if there is no such column."""
@@ -156,6 +205,13 @@ class FurtherScope(OuterScope):
             self.inherited.add(expression.position)
         return expression
 
+    def aggregate(self, node: ast.Call) -> Expression:
+        """Bind an aggregate further out, which makes the subquery a correlated one."""
+        value = self._further.aggregate(node)
+        parameters = (each for each in walk(value) if isinstance(each, Parameter))
+        self.inherited.update(each.position for each in parameters if self._further.is_outer_ref(each))
+        return value
+
     def find_table(self, table: str) -> Scope | None:
         """Return the scope further out that has a table of this name, if there is one."""
         return self._further.find_table(table)
@@ -194,6 +250,7 @@ class ClauseBinder:
         self.bind_condition = self.binder.bind_condition
         self.bound_subqueries: dict[int, Expression] = {}
         self.pending_applies: list[plan.Apply] = []
+        self._row_subqueries: dict[int, tuple[Expression, tuple[Field, ...]]] = {}  # by the identity of their query
 
     def attach_applies(self, source: Any) -> Any:
         """Wrap `source` in the pending Apply nodes, so that its rows carry the subquery results."""
@@ -208,7 +265,9 @@ class ClauseBinder:
             raise SqlError("0A000", f"a correlated subquery is not supported in {clause_name}", location)
 
     def _intercept(self, node: Any) -> Expression | None:
-        expression = None if self._hook is None else self._hook(node)
+        expression = self._bind_outer_aggregate(node) if _is_aggregate(node) else None
+        if expression is None and self._hook is not None:
+            expression = self._hook(node)
         if type(node) is ast.Call and node.name in SESSION_FUNCTIONS:
             self._context.uses_session = True
         if expression is None and isinstance(node, ast.Subquery):
@@ -217,16 +276,55 @@ class ClauseBinder:
                 expression = self.bound_subqueries[id(node)] = self._bind_subquery(node)
         return expression
 
-    def _bind_subquery(self, node: ast.Subquery) -> Expression:
-        outer_scope = OuterScope(self._context, self._scope)
+    def _bind_outer_aggregate(self, node: ast.Call) -> Expression | None:
+        """Bind an aggregate of outer columns in the query that has them. Returns None for any other aggregate."""
+        outer = self._scope.outer if isinstance(self._scope, QueryScope) else None
+        operands = _aggregate_operands(node)
+        if outer is None or not operands or any(map(self._has_own_column, operands)):
+            return None
+        with self._context.trial(node.location):
+            clause = ClauseBinder(self._context, self._scope)
+            values = [clause.bind(each) for each in operands]
+            used = referenced_fields(*values, *(each for apply in clause.pending_applies for each in apply.arguments))
+            uses_outer = clause.pending_applies or any(
+                outer.is_outer_ref(part) for each in values for part in walk(each)
+            )
+        return outer.aggregate(node) if uses_outer and used.keys().isdisjoint(self._scope.fields) else None
+
+    def _has_own_column(self, node: Any) -> bool:
+        """Return True if an expression plainly uses a column of this query. False proves nothing."""
+        if isinstance(node, ast.Column):
+            return any(each.name == node.name and node.table in ("", each.table) for each in self._scope.fields)
+        parts = node.arguments if isinstance(node, ast.Call) else (node.argument,) if isinstance(node, ast.Cast) else ()
+        return any(map(self._has_own_column, parts))
+
+    def _plan_subquery(self, node: ast.Subquery, width: int) -> tuple[Any, OuterScope]:
+        outer_scope = OuterScope(self._context, self._scope, self.bind)
         root = self._context.plan_query(self._context, node.query, outer_scope).root
-        width = node.column[1] if node.column else len(node.test) if isinstance(node.test, tuple) else 1
         if node.kind != "exists" and len(root.fields) != width:
             expected = "one column" if width == 1 else f"{width} columns"
             raise SqlError("42601", f"subquery must return {expected}, not {len(root.fields)}", node.location)
+        return root, outer_scope
+
+    def _bind_column(self, node: ast.Subquery, position: int, width: int) -> Expression:
+        """Bind one column of a subquery that stands for a row. All its columns share one evaluation."""
+        if id(node.query) not in self._row_subqueries:
+            root, outer_scope = self._plan_subquery(node, width)
+            field = Field("row", Type.BLOB, True)
+            row = Operation("row", root.fields, field.type, False, lambda *values: values, strict=False)
+            limited = plan.Limit(plan.Project(root, (row,), (field,)), Constant(2, Type.INTEGER), None)
+            holder = self._register_subquery("scalar", limited, outer_scope, field)
+            self._row_subqueries[id(node.query)] = _subquery_result(holder), root.fields
+        result, fields = self._row_subqueries[id(node.query)]
+        column, arguments = fields[position], (result, Constant(position, Type.INTEGER))
+        name = "literal_column" if column.literal else "column"
+        return Operation(name, arguments, column.type, True, getitem, declared=column.declared)
+
+    def _bind_subquery(self, node: ast.Subquery) -> Expression:
         if node.column:
-            column = root.fields[node.column[0]]
-            root = plan.Project(root, (column,), (replace(column),))
+            return self._bind_column(node, *node.column)
+        width = len(node.test) if isinstance(node.test, tuple) else 1
+        root, outer_scope = self._plan_subquery(node, width)
         if node.kind == "exists":
             limited = plan.Limit(plan.Project(root, (), ()), Constant(1, Type.INTEGER), None)
             return _subquery_result(
@@ -269,6 +367,20 @@ class ClauseBinder:
         parameter = self._context.new_parameter(value, name)
         self._context.init_plans.append(plan.InitPlan(name, kind, root, parameter.position))
         return parameter
+
+
+def _is_aggregate(node: Any) -> bool:
+    if type(node) is not ast.Call or (node.name in ("min", "max") and len(node.arguments) != 1):
+        return False
+    return node.name in AGGREGATES or (node.name == "array_agg" and node.dialect is Dialect.POSTGRES)
+
+
+def _aggregate_operands(node: ast.Call) -> list[Any]:
+    """Return the arguments of an aggregate, its FILTER and its sort keys."""
+    operands = [each.expression for each in node.order_by]
+    for each in node.arguments:
+        operands += each.arguments if isinstance(each, ast.Call) and each.name == "filter" else (each,)
+    return [each for each in operands if not isinstance(each, ast.Star | ast.Constant)]
 
 
 def _subquery_result(holder: Field | Parameter) -> Operation:

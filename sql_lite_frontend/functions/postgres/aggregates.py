@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Context, Decimal
 from fractions import Fraction
+from functools import reduce
 from math import ceil, floor
 from typing import Any
 
@@ -36,6 +37,23 @@ class WideSum(Count):
     def result(self) -> Any:
         """Return the sum, or None if there were no values."""
         return None if self.total is None else Decimal(self.total)
+
+
+class ExactAverage(Count):
+    """The average of integers or NUMERIC values."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._sum = Decimal()
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of non-NULL values."""
+        self.total += len(values)
+        self._sum = reduce(_EXACT.add, values, self._sum)
+
+    def result(self) -> Any:
+        """Return the average, or None if there were no values."""
+        return divide_numeric(self._sum, Decimal(self.total)) if self.total else None
 
 
 class ExactVariance(Count):

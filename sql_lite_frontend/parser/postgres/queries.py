@@ -92,7 +92,8 @@ class QueryTranslator(QueryBudget):
                 convert = partial(self.main.add_write, name, cte["ctequery"])
             else:
                 raise unsupported("a WITH query that writes anywhere but at the top level of a statement", location)
-            self._define_cte(name, strings(cte.get("aliascolnames")), convert, "recursive" in clause, location)
+            columns, materialized = strings(cte.get("aliascolnames")), cte["ctematerialized"] == "CTEMaterializeAlways"
+            self._define_cte(name, columns, convert, "recursive" in clause, materialized, location)
         yield
         self._ctes = outer_ctes
 

@@ -60,6 +60,7 @@ class Cte:
     depth: int
     expression_size: tuple[int, int]
     level: int
+    definition: ast.WithQuery
 
 
 @dataclass(slots=True)
@@ -89,7 +90,13 @@ class QueryBudget:
         self._max_depth = max(self._max_depth, self._depth + depth)
 
     def _define_cte(
-        self, name: str, columns: tuple[str, ...], convert: Callable[[], ast.Query], recursive: bool, location: int
+        self,
+        name: str,
+        columns: tuple[str, ...],
+        convert: Callable[[], ast.Query],
+        recursive: bool,
+        materialized: bool,
+        location: int,
     ) -> None:
         """Add a WITH query, which `convert` returns, to the scope."""
         own_name = RecursiveName()
@@ -104,7 +111,7 @@ class QueryBudget:
         count, self._count = self._count - before, before  # A WITH query counts only where it is used.
         if own_name.uses:
             query = recursive_query(name, columns, query, own_name.uses, location)
-        self._ctes[name] = Cte(query, columns, count, depth, cost, self._level)
+        self._ctes[name] = Cte(query, columns, count, depth, cost, self._level, ast.WithQuery(materialized))
 
     def _resolve_cte(self, table: ast.TableName) -> ast.FromItem:
         """Return the WITH query that an unqualified name refers to, or else `table`."""
@@ -116,4 +123,8 @@ class QueryBudget:
             return ast.WorkTable(table.name, table.alias, location)
         self._count_queries(cte.query_count, cte.depth, location)
         self._expression_budget.count_reuse(cte.expression_size, location)
-        return ast.DerivedTable(cte.query, table.alias, cte.columns, True, location, self._level - cte.level)
+        cte.definition.uses += 1
+        levels_up = self._level - cte.level
+        return ast.DerivedTable(
+            cte.query, table.alias, cte.columns, True, location, levels_up, definition=cte.definition
+        )

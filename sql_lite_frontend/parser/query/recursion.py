@@ -16,7 +16,7 @@ def recursive_query(name: str, columns: tuple[str, ...], body: ast.Query, uses: 
         raise SqlError("42P19", f"recursive query {name} must be a UNION or a UNION ALL", location, hint)
     counts = [_direct_uses(each, name) for each in body.operands]
     if sum(counts) != uses:
-        message = f"recursive query {name} can refer to itself only in FROM, not in a subquery of an expression or WITH"
+        message = f"recursive query {name} can refer to itself only in FROM, not in a subquery of an expression"
         raise SqlError("42P19", message, location, hint)
     if max(counts) > 1:
         raise SqlError("42P19", f"each SELECT of recursive query {name} can refer to it only once", location)
@@ -41,6 +41,6 @@ def _direct_uses(node: Any, name: str) -> int:
             return int(node.name == name)
         case ast.Select() | ast.JoinedTable():
             return sum(_direct_uses(each, name) for each in (node.source, *(join.table for join in node.joins)))
-        case ast.DerivedTable() if not node.is_cte:
+        case ast.DerivedTable():
             return _direct_uses(node.query, name)
     return 0

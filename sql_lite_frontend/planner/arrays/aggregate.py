@@ -7,13 +7,11 @@ from argosy.sql.base.arrays import element_declared
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binding.coercion import sort_value
+from argosy.sql.planner.binding.coercion import ordered_input
 from argosy.sql.planner.postgres.casts import is_untyped
 from argosy.sql.planner.postgres.operators import condition
-from argosy.sql.planner.postgres.ordering import in_sort_order
 from argosy.sql.planner.postgres.registry import Arguments, Site, form
 
 
@@ -35,15 +33,15 @@ def bind_array_agg(node: ast.Call, bind: Callable[[Any], Expression]) -> tuple[p
     if test is not None:
         passes = condition(bind(test), Site("filter", node.location))
         argument = Operation("case", (passes, argument, Constant(None, Type.NULL)), value.type, True)
-    keys = [sort_value(bind(each.expression), each) for each in node.order_by]
-    order = tuple((each.descending, each.nulls_first) for each in node.order_by)
-    if node.distinct and any(each != in_sort_order(value) for each in keys):
+    items, keys = node.order_by, [bind(each.expression) for each in node.order_by]
+    if node.distinct and any(each != value for each in keys):
         message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list"
         raise SqlError("42P10", message, node.location)
     if node.distinct and not keys:  # PostgreSQL finds duplicates by sorting, and applications rely on that order.
-        keys, order = [in_sort_order(value)], ((False, False),)
+        items, keys = (ast.OrderByItem(inner, False, False, node.dialect),), [value]
     if keys:
-        argument = Operation("ordered", (argument, *keys), value.type, True, with_sort_keys, strict=False)
+        argument = ordered_input(argument, keys, items)
+    order = tuple((each.descending, each.nulls_first) for each in items)
     aggregate = plan.Aggregate(
         "array_stack" if value.type.element else "array_agg", argument, node.distinct, None, order
     )

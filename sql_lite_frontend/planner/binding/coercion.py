@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from operator import itemgetter
 from typing import Any
 
@@ -24,6 +25,7 @@ from argosy.sql.base.values import CASTS, can_cast, parse_bytea, to_text
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions import exact
+from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.site import Site, UntypedParameter, postgres_rules
@@ -140,6 +142,20 @@ def sort_value(expression: Expression, item: ast.OrderByItem) -> Expression:
     if item.dialect is Dialect.POSTGRES and (expression.type is Type.JSONB or is_enum(expression.declared)):
         expression = postgres_rules().in_sort_order(expression)
     return expression
+
+
+def ordered_input(value: Expression, keys: Sequence[Expression], items: Sequence[ast.OrderByItem]) -> Expression:
+    """Return the input of an aggregate with ORDER BY. A volatile key that is part of the value is evaluated once."""
+    sort_keys = map(sort_value, keys, items)
+    result: Expression = Operation("ordered", (value, *sort_keys), value.type, True, with_sort_keys, strict=False)
+    for slot, key in enumerate(keys, 1):
+        if nodes.is_volatile(key) and key in nodes.walk(value):
+            result = nodes.evaluate_once(key, partial(_with_variable, result, key), -slot)
+    return result
+
+
+def _with_variable(expression: Expression, part: Expression, variable: Expression) -> Expression:
+    return nodes.substitute(expression, lambda each: variable if each == part else None)
 
 
 def replace_with_fields(expression: Expression, fields: Mapping[Expression, Field]) -> Expression:

@@ -13,10 +13,11 @@ from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.enums import is_enum, label_position
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
-from argosy.sql.expression.nodes import Constant, Expression, Operation, walk
+from argosy.sql.expression.nodes import Constant, Expression, Operation, is_volatile, walk
 from argosy.sql.functions.accumulators import Collector
 from argosy.sql.functions.aggregate import JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES, WIDE_SUM
 from argosy.sql.functions.postgres.aggregates import (
+    ExactAverage,
     ExactVariance,
     WideSum,
     for_each_fraction,
@@ -115,6 +116,8 @@ def _bind_numeric(value: Expression, register: Register, site: Site) -> Expressi
         return register(name, value, kind.info)
     if name == "sum":
         return _sum(value, register, site)
+    if name == "avg" and not is_float and is_volatile(value):  # A sum and a count would each evaluate it.
+        return register("exact avg", bare(value), _NUMERIC.info, accumulator=ExactAverage)
     if name == "avg" and not is_float:
         total = implicit(_sum(value, register, site), _NUMERIC, site)
         return bind_postgres_call("/", (total, register("count", bare(value), _INT8.info)), site)

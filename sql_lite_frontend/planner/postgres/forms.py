@@ -14,7 +14,7 @@ from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.compiler import compile_projection
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
 from argosy.sql.functions.library import json_values, text
 from argosy.sql.functions.postgres import documents, strings
 from argosy.sql.parser import ast
@@ -22,7 +22,7 @@ from argosy.sql.parser.stored import parse_postgres_source
 from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, transaction_time
 from argosy.sql.planner.binding.coercion import strict
 from argosy.sql.planner.postgres.aggregates import FRACTIONS_PAIR
-from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call
+from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import (
     TEXT,
     coerce,
@@ -223,10 +223,14 @@ def _overlaps(args: Arguments, site: Site) -> Expression | None:
     """Bind OVERLAPS, in which an interval can stand for the end of a period."""
     if len(args) != 4:
         return None
-    ends = [
-        bind_postgres_call("+", (args[position - 1], each), site)
-        if position % 2 and each.type is Type.INTERVAL
-        else each
-        for position, each in enumerate(args)
-    ]
-    return bind_overloaded(tuple(ends), replace(site, name="overlaps"))
+
+    def end_of(start: Expression, end: Expression) -> Expression:
+        return bind_postgres_call("+", (start, end), site) if end.type is Type.INTERVAL else end
+
+    def build(first: Expression, second: Expression) -> Expression:
+        ends = first, end_of(first, args[1]), second, end_of(second, args[3])
+        if (bound := bind_overloaded(ends, site)) is None:
+            raise undefined_call(args, site)
+        return bound
+
+    return evaluate_once(args[0], lambda first: evaluate_once(args[2], partial(build, first)), -1)

@@ -3,7 +3,7 @@
 from_clause.py      tables, subqueries and joins
 joins.py            the columns of outer joins, USING and NATURAL
 generators.py       recursive queries and generate_series
-volatile_ctes.py    WITH queries that are evaluated only once
+with_queries.py     WITH queries, which are inlined or evaluated once
 windows.py          window functions
 aggregates.py       aggregate calls
 grouping_sets.py    GROUPING SETS, ROLLUP and CUBE

@@ -1,5 +1,6 @@
 """Binding of aggregate calls."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -8,24 +9,26 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.functions.aggregate import AGGREGATES, STRING_AGGREGATES, aggregate_type
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
     cast,
 )
-from argosy.sql.planner.binding.coercion import assignment_cast, sort_value, strict
+from argosy.sql.planner.binding.coercion import assignment_cast, ordered_input, strict
 from argosy.sql.planner.binding.site import postgres_rules
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope
+from argosy.sql.planner.subquery import ClauseBinder
 
 
 class AggregateBinder:
-    """A collector of the aggregate calls of one SELECT. `aggregates` maps each call to the field of its result."""
+    """A collector of the aggregate calls of one SELECT. `aggregates` maps each call to the field of its result.
 
-    def __init__(self, row_binder: ClauseBinder, outer_scope: OuterScope | None) -> None:
+    Equal calls share a field, unless they are volatile and `repeats_volatile` is set.
+    """
+
+    def __init__(self, row_binder: ClauseBinder) -> None:
         self._row_binder = row_binder
-        self._outer_scope = outer_scope
+        self.repeats_volatile = False
         self.aggregates: dict[plan.Aggregate, Field] = {}
 
     def bind(self, node: Any) -> Expression | None:
@@ -33,9 +36,7 @@ class AggregateBinder:
         if isinstance(node, ast.Call) and node.name == "array_agg" and node.dialect is Dialect.POSTGRES:
             from argosy.sql.planner.arrays.aggregate import bind_array_agg
 
-            aggregate, result = bind_array_agg(node, self._row_binder.bind)
-            self._reject_outer(aggregate.argument, node.location)
-            return self.aggregates.setdefault(aggregate, result)
+            return self._field(*bind_array_agg(node, self._row_binder.bind))
         if not isinstance(node, ast.Call) or node.name not in AGGREGATES:
             return None
         if node.dialect is Dialect.POSTGRES and not any(isinstance(each, ast.Star) for each in node.arguments):
@@ -52,7 +53,6 @@ class AggregateBinder:
                 )
             return self.aggregates.setdefault(plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False))
         argument = self._row_binder.bind(inner)
-        self._reject_outer(argument, node.location)
         if argument.type is Type.ANY and aggregate_type(node.name, Type.ANY) is None:
             argument = cast(argument, Type.REAL, node.location)
         kind = aggregate_type(node.name, argument.type)
@@ -71,7 +71,6 @@ class AggregateBinder:
 
     def _bind_postgres(self, node: ast.Call) -> Expression:
         args = tuple(self._row_binder.bind(each) for each in node.arguments)
-        self._reject_outer(next(iter(args), None), node.location)
         site = self._row_binder.binder.site(node.name, node.location)
         bound: Expression = postgres_rules().bind_aggregate(args, partial(self._register, node), site)
         return bound
@@ -87,22 +86,16 @@ class AggregateBinder:
     ) -> Field:
         """Return the field for an aggregate of `argument` with the DISTINCT and the ORDER BY of `node`."""
         if node.order_by:
-            keys = (sort_value(self._row_binder.bind(each.expression), each) for each in node.order_by)
-            argument = Operation("ordered", (argument, *keys), argument.type, True, with_sort_keys, strict=False)
+            keys = [self._row_binder.bind(each.expression) for each in node.order_by]
+            argument = ordered_input(argument, keys, node.order_by)
         order = tuple((each.descending, each.nulls_first) for each in node.order_by)
         aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator)
-        return self.aggregates.setdefault(
-            aggregate, Field(name, result.type, name != "count", declared=result.declared)
-        )
+        return self._field(aggregate, Field(name, result.type, name != "count", declared=result.declared))
 
-    def _reject_outer(self, argument: Expression | None, location: int) -> None:
-        if (
-            self._outer_scope
-            and argument is not None
-            and not nodes.referenced_fields(argument)
-            and any(map(self._outer_scope.is_outer_ref, nodes.walk(argument)))
-        ):
-            raise SqlError("0A000", "an aggregate over columns of an outer query is not supported", location)
+    def _field(self, aggregate: plan.Aggregate, result: Field) -> Field:
+        if self.repeats_volatile and aggregate.argument is not None and nodes.is_volatile(aggregate.argument):
+            aggregate = replace(aggregate, copy=sum(replace(each, copy=0) == aggregate for each in self.aggregates))
+        return self.aggregates.setdefault(aggregate, result)
 
     def _with_separator(self, value: Expression, rest: list[Any], location: int) -> tuple[Expression, str | None]:
         """Return the input of a string aggregate and its separator. A separator that varies is part of the input."""

@@ -17,7 +17,7 @@ from argosy.sql.planner.binding.site import postgres_rules
 from argosy.sql.planner.query.generators import plan_table_function
 from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 from argosy.sql.planner.query.outputs import apply_column_aliases
-from argosy.sql.planner.query.volatile_ctes import is_volatile_cte, plan_once
+from argosy.sql.planner.query.with_queries import plan_with_query
 from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
 from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope, Tables
 
@@ -122,8 +122,8 @@ class FromPlanner:
             outer_scope = OuterScope(self._context, QueryScope(outer_scope))
         if item.is_cte and outer_scope is not None:
             outer_scope = None if item.levels_up is None else outer_scope.beyond(item.levels_up)
-        if outer_scope is None and is_volatile_cte(item):
-            return plan_once(self._context, item)
+        if item.definition is not None:
+            return plan_with_query(self._context, item, item.definition, outer_scope)
         return self._context.plan_query(self._context, item.query, outer_scope)
 
 

@@ -54,8 +54,10 @@ def _plan_step(
     context: PlanContext, query: ast.RecursiveQuery, step: ast.Query, outer_scope: OuterScope | None
 ) -> QueryPlan:
     planned = context.plan_query(context, step, outer_scope)
+    position = context.work_tables[-1].position
     for node in plan.walk(planned.root):
-        if isinstance(node, plan.GroupBy) and not node.keys and plan.reads_work_table(node):  # It would never end.
+        # An aggregate without keys always has a row, so the recursion would never end.
+        if isinstance(node, plan.GroupBy) and not node.keys and position in plan.work_tables_read(node):
             message = f"the recursive part of {query.name} cannot aggregate the rows of {query.name}"
             raise SqlError("42P19", message, query.location, "aggregate in the outer query instead")
     return planned

@@ -10,12 +10,16 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.query.set_operations import balanced_union
+from argosy.sql.planner.subquery import PlanContext
 
 
 class GroupingSets:
     """The grouping sets of one SELECT. `calls` maps the arguments of each GROUPING call to the field of its result."""
 
-    def __init__(self, keys: Mapping[Expression, Field], bind_key: Callable[[Any], Expression]) -> None:
+    def __init__(
+        self, context: PlanContext, keys: Mapping[Expression, Field], bind_key: Callable[[Any], Expression]
+    ) -> None:
+        self._context = context
         self._keys = keys
         self._bind_key = bind_key
         self.calls: dict[tuple[Expression, ...], Field] = {}
@@ -34,14 +38,32 @@ class GroupingSets:
     def expand(self, full: plan.GroupBy, sets: Sequence[Sequence[Expression]]) -> Any:
         """Return the rows of all sets, with the fields of `full` and then those of the GROUPING calls."""
         fields = (*full.fields, *self.calls.values())
-        union = balanced_union([self._aggregate(full, each, fields) for each in sets])
-        return plan.Project(union, union.fields, fields)
+        if len(sets) == 1 or not plan.is_volatile(full):
+            union = balanced_union([self._aggregate(full, {}, each, fields) for each in sets])
+            return plan.Project(union, union.fields, fields)
+        # All sets must see the same rows, so the input is computed once and kept.
+        values = (*full.keys, *(each.argument for each in full.aggregates if each.argument is not None))
+        inputs = tuple(Field("input", each.type, each.nullable) for each in values)
+        holder, arguments = Field("grouped rows", Type.NULL, False), iter(inputs[len(full.keys) :])
+        position = self._context.new_parameter(holder, holder.name).position
+        aggregates = tuple(replace(each, argument=each.argument and next(arguments)) for each in full.aggregates)
+        kept = replace(full, source=plan.WorkTable(holder.name, position, inputs), aggregates=aggregates)
+        key_inputs = dict(zip(full.keys, inputs, strict=False))
+        union = balanced_union([self._aggregate(kept, key_inputs, each, fields) for each in sets])
+        rows = plan.Apply(plan.Values((), ((),)), "rows", plan.Project(full.source, values, inputs), (), (), holder)
+        return plan.Project(plan.Lateral(rows, union, (holder,), (position,), False), union.fields, fields)
 
-    def _aggregate(self, full: plan.GroupBy, keys: Sequence[Expression], fields: Sequence[Field]) -> plan.Project:
-        """Return the groups of one set, with NULL for each key that it omits."""
+    def _aggregate(
+        self,
+        full: plan.GroupBy,
+        inputs: Mapping[Expression, Field],
+        keys: Sequence[Expression],
+        fields: Sequence[Field],
+    ) -> plan.Project:
+        """Return the groups of one set, with NULL for each key that it omits. `inputs` has the precomputed keys."""
         own = {each: replace(self._keys[each]) for each in keys}
         results = tuple(replace(each) for each in full.fields[len(full.keys) :])
-        groups = replace(full, keys=tuple(own), fields=(*own.values(), *results))
+        groups = replace(full, keys=tuple(inputs.get(each, each) for each in own), fields=(*own.values(), *results))
         masks = (sum((key not in own) << bit for bit, key in enumerate(reversed(each))) for each in self.calls)
         cells = (
             *(own.get(each) or Constant(None, each.type) for each in full.keys),

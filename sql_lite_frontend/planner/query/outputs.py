@@ -8,7 +8,7 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.functions.scalar import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -61,6 +61,10 @@ def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.Se
         fields = [field for field in fields if not isinstance(field, ImplicitField)]
         if scope.listed and not table:
             fields = list(scope.listed)
+        if table and not fields and (outer := scope.find_table(table)) is not None and outer is not scope:
+            names = (each.name for each in outer.fields if each.table == table and not isinstance(each, ImplicitField))
+            expanded += [ast.SelectItem(ast.Column(table, name, star.location), name) for name in names]
+            continue
         if not fields:
             raise SqlError(
                 "42P01", f"{star.table + '.' if star.table else ''}* does not match any table in FROM", star.location
@@ -111,13 +115,16 @@ def finish_query(
 
     `order` holds the bound sort expressions, of which the first `distinct_keys` are those of DISTINCT ON.
     """
+    distinct = isinstance(query, ast.Select) and query.distinct
+    if shared := {each: output_field(each, "order") for each in order if nodes.is_volatile(each) and each in outputs}:
+        source = plan.Project(source, (*source.fields, *shared), (*source.fields, *shared.values()))
+        outputs, order = ([shared.get(each, each) for each in part] for part in (outputs, order))
     order = list(map(sort_value, order, query.order_by))
+    if not distinct and (order or query.limit is not None) and any(map(nodes.is_volatile, outputs)):
+        return _project_last(source, outputs, names, order, query, clause, distinct_keys)
     positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
     extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
-    unknowns = {i: each for i, each in enumerate(outputs) if each.type is Type.UNKNOWN and not isinstance(each, Field)}
-    outputs = [unknown_as_text(each) for each in outputs]
-    fields = [output_field(each, name) for each, name in zip(outputs, names, strict=True)]
-    distinct = isinstance(query, ast.Select) and query.distinct
+    outputs, fields, unknowns = _typed_outputs(outputs, names)
     if distinct and extra:  # The extra sort keys are computed from the deduplicated rows.
         source = plan.Distinct(plan.Project(source, tuple(outputs), tuple(fields)))
         mapping = dict(zip(outputs, fields, strict=True))
@@ -145,6 +152,54 @@ def finish_query(
     if hidden:
         node = plan.Project(node, tuple(fields), tuple(output_field(each, each.name) for each in fields))
     return QueryPlan(node, tuple(names), unknowns)
+
+
+def _typed_outputs(
+    outputs: Sequence[Expression], names: Sequence[str]
+) -> tuple[list[Expression], list[Field], dict[int, Expression]]:
+    """Return the outputs with text in place of UNKNOWN, their fields, and the `unknowns` of the query's plan."""
+    unknowns: dict[int, Expression] = {
+        i: each for i, each in enumerate(outputs) if each.type is Type.UNKNOWN and not isinstance(each, Field)
+    }
+    typed = [unknown_as_text(each) for each in outputs]
+    return typed, [output_field(each, name) for each, name in zip(typed, names, strict=True)], unknowns
+
+
+def _project_last(
+    source: Any,
+    outputs: Sequence[Expression],
+    names: Sequence[str],
+    order: Sequence[Expression],
+    query: Any,
+    clause: ClauseBinder,
+    distinct_keys: int,
+) -> QueryPlan:
+    """Sort and limit the rows before the outputs are computed, so that `nextval` numbers the rows of the result."""
+    node = source
+    if order:
+        used = nodes.referenced_fields(*outputs)
+        carried, keys = [each for each in node.fields if each in used], [output_field(each, "order") for each in order]
+        pairs = zip(keys, query.order_by, strict=True)
+        sort_keys = tuple(plan.SortKey(key, each.descending, each.nulls_first) for key, each in pairs)
+        node = plan.Sort(plan.Project(node, (*carried, *order), (*carried, *keys)), sort_keys)
+        if distinct_keys:
+            node = plan.DistinctOn(node, tuple(keys[:distinct_keys]))
+    limit, offset = _bind_row_count(query.limit, "LIMIT", clause), _bind_row_count(query.offset, "OFFSET", clause)
+    if offset is None or plan.is_volatile((limit, offset)):
+        node = node if limit is None and offset is None else plan.Limit(node, limit, offset)
+        offset = None
+    elif limit is not None:  # As in PostgreSQL, the outputs are also computed for the rows that OFFSET skips.
+        nullable = limit.nullable or offset.nullable
+        node = plan.Limit(
+            node, Operation("+", (limit, offset), Type.INTEGER, nullable, _rows_needed, strict=False), None
+        )
+    outputs, fields, unknowns = _typed_outputs(outputs, names)
+    node = plan.Project(node, tuple(outputs), tuple(fields))
+    return QueryPlan(node if offset is None else plan.Limit(node, limit, offset), tuple(names), unknowns)
+
+
+def _rows_needed(limit: int | None, offset: int | None) -> int | None:
+    return limit if limit is None or limit < 0 else limit + max(0, offset or 0)
 
 
 def with_client_types(query: QueryPlan) -> QueryPlan:

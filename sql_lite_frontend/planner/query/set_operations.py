@@ -7,7 +7,7 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Expression, Field, is_literal
+from argosy.sql.expression.nodes import Expression, Field, is_literal, substitute
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
@@ -25,7 +25,6 @@ def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope
     """Plan a VALUES query."""
     clause = ClauseBinder(context, QueryScope(outer_scope))
     rows = [tuple(clause.bind(each) for each in row) for row in query.rows]
-    clause.reject_correlated("VALUES", query.location)
     width = len(rows[0])
     if width > COLUMNS_MAX:
         raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", query.location)
@@ -46,7 +45,19 @@ def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope
     if site is not None:
         fields = tuple(replace(each, declared=column[0].declared) for each, column in zip(fields, columns, strict=True))
     node = plan.Values(fields, tuple(zip(*columns, strict=True)))
-    return apply_order_and_limit(context, node, names, query)
+    return apply_order_and_limit(context, _with_subqueries(context, node, clause), names, query)
+
+
+def _with_subqueries(context: PlanContext, values: plan.Values, clause: ClauseBinder) -> Any:
+    """Return a plan that evaluates the correlated subqueries of VALUES first, and passes them on as parameters."""
+    source = clause.attach_applies(plan.Values((), ((),)))
+    if not source.fields:
+        return values
+    parameters = {each: context.new_parameter(each, each.name) for each in source.fields}
+    rows = tuple(tuple(substitute(cell, parameters.get) for cell in row) for row in values.rows)
+    positions = tuple(each.position for each in parameters.values())
+    joined = plan.Lateral(source, replace(values, rows=rows), source.fields, positions, False)
+    return plan.Project(joined, values.fields, tuple(map(replace, values.fields)))
 
 
 def _values_field(column: Sequence[Expression], name: str) -> Field:

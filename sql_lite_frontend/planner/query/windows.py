@@ -141,6 +141,9 @@ class WindowPlanner:
             return plan.FrameBound(bound.direction, self._integer(offset, unit.upper(), location))
         if len(keys) != 1:
             raise SqlError("42P20", "RANGE with an offset requires exactly one ORDER BY expression", location)
+        if nodes.is_volatile(keys[0]):
+            message = "RANGE with an offset is not supported if ORDER BY is volatile"
+            raise SqlError("0A000", message, location, "compute the sort key in a subquery")
         if offset.type is Type.UNKNOWN:
             offset = cast(offset, keys[0].type if keys[0].type in NUMBER_TYPES else Type.INTERVAL, location)
         operator = "+" if (bound.direction > 0) is not window.order_by[0].descending else "-"
@@ -192,7 +195,7 @@ class WindowPlanner:
             value = self._bind_value(node)
             return self._input(value) if nodes.referenced_fields(value) or nodes.is_volatile(value) else value
 
-        binder = AggregateBinder(ClauseBinder(self._context, Scope(), bind_argument), None)
+        binder = AggregateBinder(ClauseBinder(self._context, Scope(), bind_argument))
         if (result := binder.bind(call)) is None:
             hint = "use an aggregate function, or one of " + ", ".join(ARGUMENT_COUNTS)
             raise SqlError("42809", f"{call.name[:60]} is not a window function", call.location, hint)

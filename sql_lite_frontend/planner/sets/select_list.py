@@ -66,6 +66,8 @@ class SetPlanner:
 
     def can_follow(self, order: Sequence[Expression]) -> bool:
         """Return whether there are new calls, and no sort key needs them. They then run after DISTINCT ON."""
+        if any(map(nodes.is_volatile, order)):  # The output would evaluate the key a second time.
+            return False
         return bool(self._pending) and nodes.referenced_fields(*order).keys().isdisjoint(self.results)
 
     def attach(self, source: Any) -> Any:

@@ -28,17 +28,25 @@ def parse_view_query(text: str) -> Any:
 
 
 def rewrite(node: Any, replacer: Callable[[Any], Any]) -> Any:
-    """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity."""
-    if isinstance(node, tuple):
-        items = tuple(rewrite(each, replacer) for each in node)
-        return node if all(new is old for new, old in zip(items, node, strict=True)) else items
-    if not is_dataclass(node) or isinstance(node, type):
-        return node
-    if (replacement := replacer(node)) is not None:
-        return replacement
-    parts = ((each.name, getattr(node, each.name)) for each in fields(node))
-    changed = {name: new for name, old in parts if (new := rewrite(old, replacer)) is not old}
-    return replace(node, **changed) if changed else node
+    """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity.
+
+    A part that appears several times has one replacement, because the binder recognizes copies by their identity.
+    """
+    replacements: dict[int, Any] = {}
+
+    def visit(node: Any) -> Any:
+        if isinstance(node, tuple):
+            items = tuple(map(visit, node))
+            return node if all(new is old for new, old in zip(items, node, strict=True)) else items
+        if not is_dataclass(node) or isinstance(node, type):
+            return node
+        if (replacement := replacer(node)) is None:
+            parts = ((each.name, getattr(node, each.name)) for each in fields(node))
+            changed = {name: new for name, old in parts if (new := visit(old)) is not old}
+            replacement = replace(node, **changed) if changed else node
+        return node if replacement is node else replacements.setdefault(id(node), replacement)
+
+    return visit(node)
 
 
 def find_nodes(node: Any, kind: type) -> list[Any]:

@@ -1,0 +1,62 @@
+"""Planning of the uses of WITH queries.
+
+A use is normally inlined. A volatile query would then give other rows at each evaluation, so one that is read several
+times is evaluated once, before the statement. One that is read once stays lazy, as in PostgreSQL.
+"""
+
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Field
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.stored.views import find_nodes
+from argosy.sql.planner.subquery import FurtherScope, OuterScope, PlanContext, QueryPlan
+
+VOLATILE_FUNCTIONS = frozenset(
+    (
+        "random", "randomblob", "random_normal", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "gen_random_bytes",
+        "nextval", "setval", "set_config", "clock_timestamp", "pg_sleep",
+    )
+)  # fmt: skip
+
+
+def plan_with_query(
+    context: PlanContext, item: ast.DerivedTable, definition: ast.WithQuery, outer_scope: OuterScope | None
+) -> QueryPlan:
+    """Plan one use of a WITH query, which sees the columns of `outer_scope`. Raises 0A000."""
+    if (shared := context.shared_queries.get(definition)) and any(each is shared[0] for each in context.init_plans):
+        return _read_shared(*shared)
+    used = OuterScope(context, Scope())
+    query = context.plan_query(context, item.query, outer_scope and FurtherScope(used, outer_scope))
+    if not any(each.name in VOLATILE_FUNCTIONS or "advisory" in each.name for each in find_nodes(item.query, ast.Call)):
+        return _fenced(query) if definition.materialized else query
+    recursions = {each.position for each in context.work_tables} - {each.position for each in context.init_plans}
+    is_correlated = bool(used.inherited or recursions & plan.work_tables_read(query.root))
+    if is_correlated and definition.uses > 1:
+        message = "a volatile WITH query that depends on an outer row can be used only once"
+        raise SqlError("0A000", message, item.location, "move the volatile call to a WITH query of the statement")
+    # A recursive query may have no end, so it is computed in advance only if two uses must agree.
+    is_repeated = definition.uses > 1 or (
+        bool(item.levels_up or outer_scope or recursions) and not find_nodes(item.query, ast.RecursiveQuery)
+    )
+    if is_correlated or not is_repeated:
+        return _fenced(query)
+    position = context.new_parameter(Field("", Type.NULL, False), item.alias).position
+    context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position))
+    context.shared_queries[definition] = context.init_plans[-1], query.columns
+    return _read_shared(context.init_plans[-1], query.columns)
+
+
+def _fenced(query: QueryPlan) -> QueryPlan:
+    """Return the query below an empty LIMIT, through which the optimizer moves no condition."""
+    root: Any = plan.Limit(query.root, None, None)
+    return replace(query, root=root)
+
+
+def _read_shared(init_plan: plan.InitPlan, names: tuple[str, ...]) -> QueryPlan:
+    fields = tuple(replace(each) for each in init_plan.query.fields)
+    return QueryPlan(plan.WorkTable(init_plan.name, init_plan.position, fields), names)

@@ -20,6 +20,7 @@ from argosy.txn.recipes.names import ADVISORY_LOCKS, KINDS, LOCK, NAME_END, kind
 
 _RECORDS: Final = COORDINATION_SPACE + RECORDS_START
 _ATTACHMENTS: Final = COORDINATION_SPACE + ATTACHMENTS_START
+_MAPPINGS: Final = USER_SPACE + b"\xfe\x20"  # argosy/api/mapping/rows.py defines this format, which never changes.
 _ETCD_COMPACTION: Final = (ETCD_SPACE, ETCD_SPACE + b"\x00")  # Every read of an etcd revision needs this key.
 
 Span = tuple[bytes, bytes]
@@ -84,14 +85,19 @@ class Rights:
 
 
 def _spans_of(grant: Grant) -> list[Span]:
-    """Return the spans of a role. A prefix also covers the etcd keys, and the names of recipes, that have it."""
+    """Return the spans of a role. A prefix also covers the etcd keys, mappings and recipes whose names have it."""
     if grant.scope == "all":
         return [(USER_SPACE, MAX_KEY)]
     if grant.scope == "sql":
         return [_prefix_span(SQL_SPACE), _prefix_span(COORDINATION_SPACE + kind_prefix(LOCK) + ADVISORY_LOCKS.encode())]
     kinds = () if NAME_END in grant.prefix else KINDS
     spaces = [USER_SPACE, ETCD_SPACE, *[COORDINATION_SPACE + kind_prefix(kind) for kind in kinds]]
-    return [_prefix_span(space + grant.prefix) for space in spaces]
+    return [_prefix_span(space + grant.prefix) for space in spaces] + [_mappings_span(grant.prefix)]
+
+
+def _mappings_span(name_prefix: bytes) -> Span:
+    """Return the rows of the mappings whose names have a prefix. A name is stored escaped, after two fixed bytes."""
+    return _prefix_span(_MAPPINGS + name_prefix.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01"))
 
 
 def _prefix_span(prefix: bytes) -> Span:

@@ -142,6 +142,17 @@ def test_recipes_work_for_names_with_the_prefix(cluster, app):
         database_of(cluster, "app_reader").lock("app/l").acquire()
 
 
+def test_mappings_work_for_names_with_the_prefix(cluster, app):
+    orders, readable = app.mapping("app/orders"), database_of(cluster, "app_reader").mapping("app/orders")
+    orders.update({1: "tea", 2: "jam"})
+    assert (dict(readable), len(readable)) == ({1: "tea", 2: "jam"}, 2)
+    for refused in (readable, app.mapping("app"), app.mapping("other/app/")):
+        with pytest.raises(PermissionDenied):
+            refused[3] = "ham"
+    orders.clear()
+    assert not cluster.database.mapping("app/orders")
+
+
 def test_sql_roles(cluster):
     def execute(user, statement):
         with argosy.dbapi.connect(database_of(cluster, user), autocommit=True) as connection:

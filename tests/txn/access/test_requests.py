@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 import argosy.runtime.wiring  # noqa: F401  (defines every message class)
+from argosy.api.mapping.rows import RowFormat
 from argosy.node.base import codec
 from argosy.node.base.permissions import DIRECTORY_OWNER, NAMELESS, NODE_CERTIFICATE
 from argosy.node.protocol.access import Denied
@@ -211,6 +212,16 @@ def test_prefixes_with_extreme_bytes_cover_nothing_more():
     assert rights.writable.has_span(USER_SPACE + b"\xff", b"\x11")
     assert not rights.readable.has_key(b"\x11")
     assert not rights.readable.has_key(COORDINATION_SPACE + b"lock/a\x00entry")
+
+
+def test_prefix_covers_exactly_the_mappings_whose_names_have_it():
+    names = ["a", "ab", "a\0", "a\0b", "a\1", "a\1\1", "a\1\2", "a\2", "b", "é"]
+    for prefix in [*map(str.encode, names), b"", b"\xc3"]:
+        rights = Rights(User("u", 1, (Grant("write", "prefix", prefix),)))
+        covered = [
+            name for name in names if rights.writable.has_key(USER_SPACE + RowFormat(name, "json").encode_key(1))
+        ]
+        assert covered == [name for name in names if name.encode().startswith(prefix)]
 
 
 def test_log_escapes_and_limits_refusals():

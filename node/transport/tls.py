@@ -193,6 +193,11 @@ class TlsPipe:
         """Encrypt bytes, which `outgoing` then returns."""
         self._ssl_object.write(plaintext)
 
+    def close(self) -> None:
+        """Add the alert that tells the peer that the end is deliberate. This does not wait for the peer's own."""
+        with suppress(ssl.SSLError):
+            self._ssl_object.unwrap()
+
     def outgoing(self) -> bytes:
         """Take the bytes that are ready to be transmitted."""
         return self._outgoing.read() if self._outgoing.pending else b""

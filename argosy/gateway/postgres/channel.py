@@ -109,6 +109,9 @@ class Channel:
 
     def close(self) -> None:
         """Close the socket, on which no task may be waiting."""
+        if self.tls is not None and self.tls.established:  # Without the alert, libpq reports that a cancel has failed.
+            self.tls.close()
+            self._transmit(self.tls.outgoing())
         self.is_broken = True
         trio.lowlevel.notify_closing(self._socket)
         self._socket.close()

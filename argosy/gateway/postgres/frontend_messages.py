@@ -103,10 +103,18 @@ def read_execute(body: bytes) -> tuple[bytes, int]:
 @_checked
 def read_startup(body: bytes) -> dict[str, str]:
     """Return the parameters that follow the protocol version in a startup packet."""
-    *words, last, rest = body.decode().split("\0") if body != b"\0" else ("", "")
+    *words, last, rest = body.split(b"\0") if body != b"\0" else (b"", b"")
     if last or rest or not all(words[::2]):
         raise ValueError
-    return dict(zip(words[::2], words[1::2], strict=True))
+    return {name.decode(): _startup_value(name, value) for name, value in zip(words[::2], words[1::2], strict=True)}
+
+
+def _startup_value(name: bytes, value: bytes) -> str:
+    """Decode a parameter. A program's name is often in the encoding of its machine, and only its ASCII is kept."""
+    try:
+        return value.decode(errors="replace" if name in (b"application_name", b"options") else "strict")
+    except UnicodeDecodeError:
+        raise SqlError("22021", f'the startup parameter "{name.decode()}" is not valid UTF-8') from None
 
 
 @_checked

@@ -27,7 +27,7 @@ CACHED_BLOCK_BYTES_MAX: Final = 512
 UNSWEPT_STREAMS_MIN: Final = 8
 
 _FRAME_START: Final = Struct(">I5x")  # The first word of a frame's header has its length and its type.
-_HEADERS, _SETTINGS, _CONTINUATION = 1, 4, 9
+_HEADERS, _SETTINGS, _GOAWAY, _CONTINUATION = 1, 4, 7, 9
 _EMPTY_TABLE: Final = b"\x20"  # the HPACK instruction that sets the size of the dynamic table to 0
 # Responses have fixed headers, and those of a request are only looked up and never passed on.
 _CONFIGURATION: Final = H2Configuration(
@@ -112,6 +112,7 @@ class ServerState(H2Connection):
         self._sweep_size = UNSWEPT_STREAMS_MIN
         self._partial_frame = b""
         self._block_bytes = 0
+        self.is_client_leaving = False
         self.initiate_connection()
         self.increment_flow_control_window(RECEIVE_WINDOW - self.inbound_flow_control_window)
         self.receive_data(PREFACE)
@@ -127,8 +128,12 @@ class ServerState(H2Connection):
         """Return the frames that these bytes complete, for `receive_data`. Raises ProtocolError after a GOAWAY.
 
         `h2` checks sizes only after it has buffered a frame of up to 16 MiB, or a header block of up to 1 MiB.
+
+        A GOAWAY without an error is left out, and sets `is_client_leaving`. It does not end the client's own streams
+        (RFC 9113, section 6.8), but `h2` would send nothing more after it.
         """
         data, start, settings = self._partial_frame + data, 0, 0
+        frames, kept_from = b"", 0
         try:
             while len(data) - start >= _FRAME_START.size:
                 length, kind = divmod(_FRAME_START.unpack_from(data, start)[0], 256)
@@ -136,7 +141,9 @@ class ServerState(H2Connection):
                     raise FrameTooLargeError("a frame is too large")
                 if start + _FRAME_START.size + length > len(data):
                     break
-                start += _FRAME_START.size + length
+                frame_start, start = start, start + _FRAME_START.size + length
+                if kind == _GOAWAY and _is_graceful(data[frame_start:start]):
+                    frames, kept_from, self.is_client_leaving = frames + data[kept_from:frame_start], start, True
                 self._block_bytes = length + (self._block_bytes if kind == _CONTINUATION else 0)
                 if self._block_bytes > HEADER_BYTES_MAX and kind in (_HEADERS, _CONTINUATION):
                     raise DenialOfServiceError("the request's headers are too large")
@@ -147,4 +154,9 @@ class ServerState(H2Connection):
             self.close_connection(error.error_code, str(error).encode())
             raise
         self._partial_frame = data[start:]
-        return data[:start]
+        return frames + data[kept_from:start]
+
+
+def _is_graceful(goaway: bytes) -> bool:
+    """Return whether a GOAWAY frame is for stream 0, as it must be, and has the code NO_ERROR."""
+    return goaway[5:9] == goaway[13:17] == bytes(4)

@@ -71,6 +71,7 @@ class Http2Connection(Connection):
         self._all_streams = count
         self._state = ServerState()
         self._streams: dict[int, _Stream] = {}
+        self._is_receiving = False  # Some of the frames that have arrived may not have opened their streams yet.
         self._waiting: dict[_Stream, None] = {}  # The streams with unsent data and an open window take turns.
         self._flush()
 
@@ -102,11 +103,13 @@ class Http2Connection(Connection):
             reset = {event.stream_id for event in events if type(event) is StreamReset}
             if reset:
                 self._forget(*(self._streams[each] for each in reset if each in self._streams))
+            self._is_receiving = True
             for event in events:
                 if type(event) is not RequestReceived:
                     self._on_event(event)
                 elif event.stream_id not in reset:
                     self._on_request(event)
+            self._is_receiving = False
             self.refill()
         self._flush()
 
@@ -172,7 +175,7 @@ class Http2Connection(Connection):
         return OUTPUT_BYTES_TARGET - len(self.output)
 
     def refill(self) -> None:
-        """Send one frame for each waiting stream in turn, while there is room."""
+        """Send a frame for each waiting stream in turn, while there is room. Close once a leaving client is served."""
         while self._waiting and self._state.outbound_flow_control_window > 0 and self._room() > 0:
             stream = next(iter(self._waiting))
             del self._waiting[stream]
@@ -188,6 +191,10 @@ class Http2Connection(Connection):
                 stream.end(stream.trailers)
             else:
                 stream.receiver.on_drained()
+        if self._state.is_client_leaving and not self._streams and not self.is_closing and not self._is_receiving:
+            self._state.close_connection()
+            self._flush()
+            self.close()
 
     def reset(self, stream: _Stream, code: ErrorCodes) -> None:
         """Close a stream with RST_STREAM."""

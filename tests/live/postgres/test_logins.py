@@ -149,6 +149,7 @@ def test_roles_apply_to_open_connections(node):
         (wire.startup(user="a", replication="database"), "E(0A000)"),
         (wire.startup(user="a", options="-c no_such_setting=1"), "E(42704)"),
         (wire.packet(3 << 16, b"user\0a"), "E(08P01)"),
+        (wire.packet(3 << 16, b"user\0caf\xe9\0\0"), "E(22021)"),
         (b"GET / HTTP/1.1\r\n\r\n", "E(08P01)"),
         (SSL_REQUEST + wire.startup(user="a"), "E(08P01)"),
     ],
@@ -168,6 +169,24 @@ def test_unavailable_features_are_negotiated_away(server):
         assert client.read_until("Z").startswith("vR")
         assert client.messages[0][1] == b"\0\3\0\0\0\0\0\1_pq_.new\0"
         assert ("S", b"application_name\0x\0") in client.messages
+
+
+@pytest.mark.parametrize("parameter", [b"application_name\0caf\xe9", b"options\0-c application_name=caf\xe9"])
+def test_application_name_may_be_in_any_encoding(server, parameter):
+    with wire.Client(server.port, log_in=False) as client:
+        client.send(wire.packet(3 << 16, b"user\0a\0%b\0\0" % parameter))
+        assert client.read_until("Z").endswith("Z")
+        assert ("S", b"application_name\0caf?\0") in client.messages
+
+
+def test_cancel_request_over_tls_ends_with_a_clean_shutdown(node):
+    context = ssl.create_default_context(cafile=node.tls_dir / "ca.crt")
+    with node.gateway(), socket.create_connection(("127.0.0.1", node.port)) as plain:
+        plain.sendall(SSL_REQUEST)
+        assert plain.recv(1) == b"S"
+        with context.wrap_socket(plain, server_hostname="127.0.0.1", suppress_ragged_eofs=False) as secure:
+            secure.sendall(wire.packet(80877102, bytes(8)))
+            assert secure.recv(1) == b""
 
 
 @pytest.mark.parametrize(("protocols", "answer"), [(["postgresql"], b"R"), (["h2"], b"E")])

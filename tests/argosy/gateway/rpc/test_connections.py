@@ -12,7 +12,7 @@ from argosy.gateway.rpc.exchange import OUTPUT_BYTES_MAX
 from argosy.gateway.rpc.h2_state import RECEIVE_WINDOW
 from tests.argosy.gateway.rpc.echo import Echo, framed, h2_client, open_stream
 
-DATA, HEADERS, SETTINGS, PING, WINDOW_UPDATE, CONTINUATION, END_HEADERS = 0, 1, 4, 6, 8, 9, 4
+DATA, HEADERS, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION, END_HEADERS = 0, 1, 4, 6, 7, 8, 9, 4
 SMALL, LARGE = framed(pb.PutRequest(key=b"k")), framed(pb.PutRequest(value=bytes(200_000)))
 
 
@@ -135,6 +135,26 @@ def test_a_violation_ends_the_connection(data, code):
     pair = Pair()
     assert pair.client.receive_data(pair.server.exchange(data))[-1].error_code == code
     assert pair.server.connection.is_closing
+
+
+def test_calls_in_progress_are_answered_after_a_graceful_goaway():
+    pair = Pair()
+    unary, stream = pair.send("/one", SMALL), pair.send("/many", SMALL, end=False)
+    sent = pair.client.data_to_send() + raw_frame(GOAWAY, 0, 0, bytes(8) + b"bye")
+    received = pair.client.receive_data(pair.server.exchange(sent))
+    assert [each.stream_id for each in received if isinstance(each, events.TrailersReceived)] == [unary]
+    assert not pair.server.connection.is_closing
+    pair.client.end_stream(stream)
+    assert list(map(type, pair.settle())) == [events.TrailersReceived, events.StreamEnded, events.ConnectionTerminated]
+    assert pair.server.connection.is_closing
+
+
+def test_a_goaway_with_an_error_ends_the_calls():
+    pair = Pair()
+    pair.send("/many", SMALL, end=False)
+    pair.settle()
+    pair.server.exchange(raw_frame(GOAWAY, 0, 0, ErrorCodes.INTERNAL_ERROR.to_bytes(8)))
+    assert pair.server.connection.is_closing and pair.server.calls[0].is_finished
 
 
 def post(path, body, *headers):

@@ -5,6 +5,7 @@ VARCHAR(40) or the range of SMALLINT, is its *declared type*: a canonical SQL sp
 add. Columns and results carry it, and `make_fit` enforces it when a value is stored or cast.
 """
 
+import re
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from typing import Any, NamedTuple
@@ -21,6 +22,7 @@ CHAR_LENGTH_MAX = 1 << 20
 FRACTION_PLACES_MAX = 6
 UNSIGNED = "INTEGER UNSIGNED"
 RECORD = "RECORD "  # the start of the declared type of a record (sql_lite_frontend/planner/sets/records.py)
+INET = "INET"
 NAME_BYTES_MAX = 63
 INTEGER_RANGES = {
     "SMALLINT": (-(1 << 15), (1 << 15) - 1),
@@ -151,6 +153,20 @@ def make_fit(declared: str, column: str | None) -> Callable[[Any], Any]:
     return partial(_fit_time if name == "TIME" else _fit_timestamp, size)
 
 
+def has_own_order(declared: str) -> bool:
+    """Return whether a type is stored as text, but does not sort as that text in PostgreSQL's dialect."""
+    return declared == INET or is_enum(declared)
+
+
+def _fit_byte(text: str) -> str:
+    """Return the first character, or the one that an octal escape stands for."""
+    if not re.fullmatch(r"\\[0-3][0-7]{2}", text):
+        return text[:1]
+    if (code := int(text[1:], 8)) > 127:
+        raise SqlError("0A000", f'the byte {text} is not supported for type "char"', hint="use bytea")
+    return chr(code).strip("\0")
+
+
 def _fit_address(text: str) -> str:
     from ipaddress import ip_interface
 
@@ -168,8 +184,8 @@ _POSTGRES_FITS: dict[str, Callable[[Any], Any]] = {
     "FLOAT4": to_single,
     "BPCHAR": lambda text: text.rstrip(" "),
     "NAME": lambda text: text.encode()[:NAME_BYTES_MAX].decode(errors="ignore"),
-    '"char"': lambda text: text[:1],
-    "INET": _fit_address,
+    '"char"': _fit_byte,
+    INET: _fit_address,
 }
 
 

@@ -63,6 +63,7 @@ SETTINGS: dict[str, Setting] = {
     "synchronize_seqscans": _switch("off"),
     "synchronous_commit": Setting("on"),
     "timezone": Setting("UTC", r"(etc/)?(utc|gmt)|z|[+-]?00?(:00)?"),
+    "transaction_deferrable": _switch("off"),
     "transaction_isolation": _ISOLATION,
     "transaction_read_only": _switch("off"),
     "transaction_timeout": _NO_TIMEOUT,

@@ -19,8 +19,8 @@ MONTH_NUMBERS = {each.lower(): n for n, name in enumerate(MONTH_NAMES, 1) for ea
 TEXT_CHARS_MAX = 128
 # Hours east of UTC. Abbreviations with several meanings, such as IST, are left out.
 ZONE_ABBREVIATIONS = {
-    "Z": 0, "UTC": 0, "GMT": 0, "ZULU": 0, "WET": 0, "BST": 1, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9,
-    "EST": -5, "EDT": -4, "CST": -6, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7,
+    "Z": 0, "UTC": 0, "GMT": 0, "ZULU": 0, "WET": 0, "BST": 1, "CET": 1, "MET": 1, "CEST": 2, "EET": 2, "EEST": 3,
+    "JST": 9, "EST": -5, "EDT": -4, "CST": -6, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7,
 }  # fmt: skip
 
 # A date with a numeric month must start with the year: 01/02/2024 means different days in different countries.
@@ -36,6 +36,12 @@ _TIME = re.compile(
     r"([0-9]{1,2}):([0-9]{1,2})(?::([0-9]{1,2})(\.[0-9]*)?)? *(?:([ap])m\b)? *([-+a-z].*)?", re.IGNORECASE
 )
 _OFFSET = re.compile(r"([+-])([0-9]{1,2}):?([0-5][0-9])?")
+
+_YEAR_AFTER_TIME = re.compile(
+    r"(?P<date>[a-z0-9, ]+?) +(?P<time>[0-9]{1,2}:[0-9:.]+(?: *[ap]m)?)"
+    r"(?P<zone> +[-+a-z]\S*)? +(?P<year>[0-9]{4})\b(?P<rest>.*)",
+    re.IGNORECASE,
+)
 
 
 class ZonedParameter(datetime):
@@ -111,6 +117,12 @@ def _read_clock(text: str) -> tuple[timedelta, tzinfo | None]:
         raise ValueError from None
 
 
+def with_year_before_time(text: str) -> str:
+    """Rewrite `Tue Mar 5 10:11:12 UTC 2024`, as `date`, ctime and Git print it, so that the year follows the day."""
+    match = _YEAR_AFTER_TIME.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
+    return text if match is None else match.expand(r"\g<date> \g<year> \g<time>\g<zone>\g<rest>")
+
+
 def read_timestamp(text: str) -> datetime:
     """Read a date with an optional time and time zone. The result is aware if the text has a zone."""
     if text.isdigit() and len(text) > 8:  # `fromisoformat` would read epoch seconds as a day of the year 1701.
@@ -120,6 +132,7 @@ def read_timestamp(text: str) -> datetime:
     except ValueError:
         if text.lower() == "epoch":
             return datetime(1970, 1, 1)
+    text = with_year_before_time(text)
     match = next(filter(None, (each.fullmatch(text) for each in _DATES if len(text) <= TEXT_CHARS_MAX)), None)
     if match is None:
         raise ValueError

@@ -32,6 +32,8 @@ INTEGER_MIN, INTEGER_MAX = -(1 << 63), (1 << 63) - 1
 NUMERIC_DIGITS_MAX = 38
 NUMERIC_PLACES_MAX = 1_000  # before or after the decimal point
 NUMERIC_CHARS_MAX = NUMERIC_PLACES_MAX + NUMERIC_DIGITS_MAX + 2  # including a sign and a decimal point
+# An input with over 38 digits, such as the expansion of a float, may be rounded only if this many places remain.
+EXACT_PLACES = 18
 DECIMAL_CONTEXT = Context(prec=NUMERIC_DIGITS_MAX, rounding=ROUND_HALF_UP)
 ZERO = Decimal()
 PATTERN_CACHE_SIZE = 256
@@ -99,6 +101,21 @@ def normalize_numeric(value: Decimal) -> Decimal:
     if not value.is_finite() or abs(value.adjusted()) > NUMERIC_PLACES_MAX:
         raise SqlError("22003", "value is out of range for NUMERIC")
     return DECIMAL_CONTEXT.add(value, ZERO)  # Adding zero turns 1.2E+3 into 1200.
+
+
+def exact_numeric(value: Decimal) -> Decimal:
+    """Normalize a number that a client sent. Raises 22003 if that changes it and leaves fewer than `EXACT_PLACES`."""
+    result = normalize_numeric(value)
+    if result.adjusted() >= NUMERIC_DIGITS_MAX - EXACT_PLACES and result != value:
+        raise _too_many_digits(value)
+    return result
+
+
+def _too_many_digits(value: Decimal) -> SqlError:
+    message = (
+        f"a number near {value:.6e} needs more than the {NUMERIC_DIGITS_MAX} significant digits that NUMERIC keeps"
+    )
+    return SqlError("22003", message, hint="round it to fewer places, or store it as text")
 
 
 def _check_text(value: str) -> str:
@@ -370,15 +387,30 @@ def parse_bytea(text: str) -> bytes:
         raise SqlError("22P02", f"{text[:40]!r} is not a valid BYTEA value", hint=hint) from None
 
 
-def fit_numeric(value: Decimal, digits: int, scale: int) -> Decimal:
-    """Round `value` to NUMERIC(digits, scale). Raises 22003 if it does not fit."""
+def fit_numeric(value: Decimal, digits: int, scale: int, is_exact: bool = False) -> Decimal:
+    """Round `value` to NUMERIC(digits, scale). Raises 22003 if it does not fit. See `round_to_scale`."""
     if abs(scale) > NUMERIC_DIGITS_MAX:
         raise SqlError("22003", f"NUMERIC scale {scale} exceeds the limit of {NUMERIC_DIGITS_MAX} digits")
-    small = not value or value.adjusted() < digits - scale  # `quantize` would fail on a much larger value.
-    result = value.quantize(Decimal(1).scaleb(-scale), context=DECIMAL_CONTEXT) if small else value
+    small = not value or value.adjusted() < digits - scale
+    result = round_to_scale(value, scale, is_exact) if small else value
     if result and result.adjusted() >= digits - scale:
         raise SqlError("22003", f"{value} is out of range for NUMERIC({digits}, {scale})")
-    return DECIMAL_CONTEXT.plus(result)  # `plus` turns -0 into 0.
+    return result
+
+
+def round_to_scale(value: Decimal, scale: int, is_exact: bool) -> Decimal:
+    """Round to `scale` places, or to as many as 38 digits leave. Raises 22003 if a missing place may have had a digit.
+
+    The value has already been rounded to 38 digits. A large one is therefore trusted only if it `is_exact`, as the
+    results of `exact_numeric` are. A smaller one is trusted if it has a digit to spare.
+    """
+    room = NUMERIC_DIGITS_MAX - max(value.adjusted() + 1, 0) if value else scale
+    if room < scale:
+        is_full = len(value.normalize(DECIMAL_CONTEXT).as_tuple().digits) == NUMERIC_DIGITS_MAX
+        if is_full if room >= EXACT_PLACES else not is_exact:
+            raise _too_many_digits(value)
+    rounded = value.quantize(Decimal(1).scaleb(-min(scale, room)), context=DECIMAL_CONTEXT)
+    return DECIMAL_CONTEXT.plus(rounded)  # `plus` turns -0 into 0.
 
 
 # -- LIKE ----------------------------------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from fractions import Fraction
 from functools import partial, reduce
 from typing import Any
 
+from argosy.sql.base import json_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
 from argosy.sql.base.interval import Interval, add_intervals, scale
@@ -200,7 +201,10 @@ def _join_with_separators(pairs: list[tuple[str, str]]) -> str:
 
 
 def _json_collector(style: str, brackets: str) -> Count:
-    return Collector(lambda parts: assemble(style, brackets, *parts), brackets if style == "sqlite" else None)
+    def finish(parts: list[str]) -> str:
+        return assemble(style, brackets, *[each or json_text.NULL for each in parts])
+
+    return Collector(finish, brackets if style == "sqlite" else None)
 
 
 # The style (sql_lite_frontend/functions/library/json_values.py) of each JSON aggregate.

@@ -22,7 +22,7 @@ from argosy.sql.base.values import (
     normalize_numeric,
 )
 from argosy.sql.functions import date_time
-from argosy.sql.functions.library import json_values, numbers, patterns, templates, times
+from argosy.sql.functions.library import json_values, numbers, patterns, templates, time_input, times
 from argosy.sql.functions.library import text as text_functions
 from argosy.sql.functions.signature import Overloads, Signature, check_length, check_text_length
 
@@ -210,7 +210,7 @@ FUNCTIONS |= {
         "tanh",
     )
 }
-for _topic in (json_values, numbers, patterns, templates, text_functions, times):
+for _topic in (json_values, numbers, patterns, templates, text_functions, time_input, times):
     FUNCTIONS |= {name: FUNCTIONS.get(name, []) + signatures for name, signatures in _topic.FUNCTIONS.items()}
 FUNCTIONS["trunc"] += [
     Signature((each, INT), each, partial(round_half_away, rounding=ROUND_DOWN)) for each in (NUM, REAL)

@@ -24,6 +24,7 @@ from argosy.sql.optimizer.implication import implies
 from argosy.sql.optimizer.sort_limit import Ordering, required_ordering, scan_direction
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
+from argosy.sql.planner.binding.coercion import INET_ORDER
 from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
 from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
@@ -136,6 +137,14 @@ def _is_usable_computed(scan: plan.Scan, index: Index) -> bool:
     if index.is_plain or index.building or index.method:
         return False
     predicate = bind_index_predicate(index, scan.fields)
+    # Earlier releases computed the entries with addresses in the order of their texts.
+    parts = (
+        part
+        for each in (*split_conjuncts(predicate), *bind_index_expressions(index, scan.fields))
+        for part in nodes.walk(each)
+    )
+    if any(isinstance(each, Operation) and each.name == INET_ORDER for each in parts):
+        return False
     return predicate is None or implies(scan.condition, fold(predicate))
 
 
@@ -302,7 +311,7 @@ def _like_prefix_bounds(conjunct: Expression, field: Field) -> list[tuple[str, E
     if not isinstance(conjunct, Operation) or conjunct.name != "like" or conjunct.arguments[0] is not field:
         return []
     pattern, *escape = conjunct.arguments[1:]
-    if escape or not isinstance(pattern, Constant) or not pattern.value:
+    if escape or field.type is not Type.TEXT or not isinstance(pattern, Constant) or not pattern.value:
         return []
     prefix = LIKE_WILDCARD.split(pattern.value, maxsplit=1)[0]
     if not prefix or prefix[-1] in CHARS_WITHOUT_SUCCESSOR:

@@ -393,7 +393,7 @@ def _coerce_in_operands(
     """Coerce the left operands of IN or ANY and the subquery's columns to comparable types."""
     pairs = zip(tests, root.fields, strict=True)
     coerced, cells = zip(*(coerce_operands("IN", *each, node.location, site) for each in pairs), strict=True)
-    if site is not None and node.kind == "any":  # jsonb and enum values do not compare as their texts do.
+    if site is not None and node.kind == "any" and cells[0].type is Type.JSONB:  # It does not compare as its text.
         coerced, cells = (tuple(map(postgres_rules().in_sort_order, each)) for each in (coerced, cells))
     if cells != root.fields:
         fields = (Field(each.name, cell.type, cell.nullable) for each, cell in zip(root.fields, cells, strict=True))

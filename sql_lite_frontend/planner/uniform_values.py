@@ -48,7 +48,7 @@ def uniform_column(
         Constant(each.value, info.type) if type(each) is ast.Constant else Parameter(each.name, info.type, True)
         for each in leaves
     ]
-    field = Field("value", info.type, True, declared=info.declared)
+    field = Field("value", info.type, True, literal=True, declared=info.declared)
     value = ast.ResolvedColumn(field, given[0].location)
     return UniformColumn(bare, field, value if None in forms else replace(given[0], argument=value))
 

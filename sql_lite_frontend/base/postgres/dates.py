@@ -8,6 +8,7 @@ from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval, parse_interval
 from argosy.sql.base.postgres.numbers import SPACE, invalid_input
+from argosy.sql.base.postgres.zones import find_abbreviation
 
 OFFSET_HOURS_MAX = 15
 _CLOCK = r"(?P<hour>\d{1,2}):(?P<minute>\d{1,2})(?::(?P<second>\d{1,2})(?P<fraction>\.\d*)?)?(?: *(?P<half>[ap])m\b)?"
@@ -17,13 +18,13 @@ _ZONE = r" *(?P<zone>[-+] ?\d[\d:]*|(?!(?:ad|bc)\b)[a-z][\w/+:-]*)?(?: +(?P<era>
 _WEEKDAY = r"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? +)?"
 _FLAGS = re.IGNORECASE | re.ASCII
 _TIMESTAMPS = tuple(
-    re.compile(rf"{each}(?:(?:t|,? +){_TIME})?{_ZONE}", _FLAGS)
+    re.compile(rf"{each}(?:(?:t|:|,? +(?:at +)?){_TIME})?{_ZONE}", _FLAGS)
     for each in (
-        r"(?P<year>\d{3,7})([-/.])(?P<month>\d{1,2}|[a-z]{3,9})\2(?P<day>\d{1,2})",
+        _WEEKDAY + r"(?P<year>\d{3,7})([-/. ])(?P<month>\d{1,2}|[a-z]{3,9})\2(?P<day>\d{1,2})",
         r"(?P<month>\d{1,2})([-/.])(?P<day>\d{1,2})\2(?P<year>\d{1,7})",
         r"(?P<year>\d{4}|\d\d)(?P<month>\d\d)(?P<day>\d\d)",
         _WEEKDAY + r"(?P<month>[a-z]{3,9})[- ]+(?P<day>\d{1,2})[-, ]+(?P<year>\d{2,7})",
-        _WEEKDAY + r"(?P<day>\d{1,2})[- ]*(?P<month>[a-z]{3,9})[-, ]*(?P<year>\d{2,7})",
+        _WEEKDAY + r"(?P<day>\d{1,2})[-/ ]*(?P<month>[a-z]{3,9})[-/, ]*(?P<year>\d{2,7})",
     )
 )
 _TIME_OF_DAY = re.compile(rf"(?:\d{{4}}-\d\d?-\d\d? +|t)?{_TIME}{_ZONE}", _FLAGS)
@@ -50,6 +51,8 @@ def find_zone(name: str) -> tzinfo:
     if (posix := _POSIX_ZONE.fullmatch(name)) and int(posix[2]) < 23:
         hours, minutes, seconds = (int(each or 0) for each in posix.group(2, 3, 4))
         return timezone(timedelta(hours=hours, minutes=minutes, seconds=seconds) * (1 if posix[1] == "-" else -1))
+    if (zone := find_abbreviation(name)) is not None:
+        return zone
     try:
         return temporal.find_zone(name)
     except SqlError:
@@ -114,7 +117,7 @@ def _read_clock(match: re.Match[str], text: str) -> timedelta:
 
 def _read_parts(type_name: str, text: str) -> tuple[datetime, timedelta, tzinfo | None]:
     """Return the midnight of the date in `text`, its time of day and its zone. Raises 22007, 22008 or 0A000."""
-    stripped = text.strip(SPACE)
+    stripped = temporal.with_year_before_time(text.strip(SPACE))
     if stripped.lower() == "epoch":
         return datetime(1970, 1, 1), timedelta(), UTC
     if stripped.lower().lstrip("+-") == "infinity":

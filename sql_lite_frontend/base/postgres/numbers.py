@@ -6,7 +6,7 @@ from math import inf, isfinite
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, to_single
-from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_CHARS_MAX, NUMERIC_DIGITS_MAX, normalize_numeric
+from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_CHARS_MAX, exact_numeric, round_to_scale
 
 SPACE = " \t\n\r\v\f"
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
@@ -85,18 +85,17 @@ def read_numeric(text: str) -> Decimal:
         raise invalid_input("numeric", text)
     try:
         if len(stripped) <= NUMERIC_CHARS_MAX:
-            return normalize_numeric(Decimal(stripped if is_decimal else int(stripped, 0)))
+            return exact_numeric(Decimal(stripped if is_decimal else int(stripped, 0)))
     except InvalidOperation:
         pass
     raise _out_of_range("numeric", text)
 
 
-def fit_precision(digits: int, scale: int, value: Decimal) -> Decimal:
-    """Round to NUMERIC(digits, scale), or to as many places as 38 digits leave. Raises 22003."""
+def fit_precision(digits: int, scale: int, value: Decimal, is_exact: bool = True) -> Decimal:
+    """Round to NUMERIC(digits, scale), as `round_to_scale` does. Raises 22003."""
     whole = digits - scale
     if not value or value.adjusted() < whole:
-        room = NUMERIC_DIGITS_MAX - max(value.adjusted() + 1, 0) if value else scale
-        value = DECIMAL_CONTEXT.plus(value.quantize(Decimal(1).scaleb(-min(scale, room)), context=DECIMAL_CONTEXT))
+        value = round_to_scale(value, scale, is_exact)
     if value and value.adjusted() >= whole:
         hint = f"a field with precision {digits}, scale {scale} must round to an absolute value less than 10^{whole}"
         raise SqlError("22003", "numeric field overflow", hint=hint)

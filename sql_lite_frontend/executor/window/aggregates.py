@@ -54,10 +54,13 @@ class SlidingSum(SlidingCount):
         self._type, self._average = sql_type, average
         self._total: Any = 0
         self._special: Counter[float] = Counter()  # the infinities and NaN, which cannot be subtracted again
+        self._exponents: Counter[int] = Counter()  # The NUMERIC values in the frame decide the scale of the total.
 
     def add(self, value: Any) -> None:
         """Add a value to the total."""
         self._count += 1
+        if type(value) is Decimal:
+            self._exponents[int(value.as_tuple().exponent)] += 1
         if self._type is Type.REAL and not isfinite(value):
             self._special[value] += 1
             return
@@ -70,6 +73,12 @@ class SlidingSum(SlidingCount):
             self._special[value] -= 1
             return
         self._total = self._total - value if self._type is Type.INTEGER else EXACT.subtract(self._total, Decimal(value))
+        if type(value) is Decimal:
+            exponent = int(value.as_tuple().exponent)
+            self._exponents[exponent] -= 1
+            if not self._exponents[exponent]:
+                del self._exponents[exponent]
+                self._total = EXACT.quantize(self._total, Decimal(1).scaleb(min((0, *self._exponents))))
 
     def result(self) -> Any:
         """Return the sum or the average, or None without values. Raises 22003 on overflow."""

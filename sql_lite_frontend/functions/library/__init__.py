@@ -5,7 +5,8 @@ text.py           splitting, encoding, hashing and `printf`
 patterns.py       GLOB, SIMILAR TO and regular expressions
 times.py          arithmetic on times and intervals, constructors and time zones
 sqlite_dates.py   SQLite's date functions and their modifiers
-templates.py      `to_char`, `to_date` and `to_timestamp`
+templates.py      template patterns and `to_char`
+time_input.py     `to_date` and `to_timestamp`
 json_paths.py     paths into JSON values
 json_values.py    JSON operators and functions
 """

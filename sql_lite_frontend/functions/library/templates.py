@@ -1,17 +1,17 @@
-"""PostgreSQL's template patterns: `to_char`, `to_date` and `to_timestamp`."""
+"""PostgreSQL's template patterns, and `to_char`."""
 
 import re
-from collections.abc import Callable, Mapping
-from datetime import UTC, date, datetime, timedelta, timezone
+from collections.abc import Callable, Iterable, Mapping
+from datetime import date, datetime
 from decimal import ROUND_HALF_UP, Context, Decimal
-from functools import lru_cache, partial
+from functools import partial
 
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
-from argosy.sql.base.temporal import DAY_NAMES, MONTH_NAMES, MONTH_NUMBERS
+from argosy.sql.base.temporal import DAY_NAMES, MONTH_NAMES
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import NUMERIC_CHARS_MAX, PATTERN_CACHE_SIZE
+from argosy.sql.base.values import NUMERIC_CHARS_MAX
 from argosy.sql.functions.signature import Overloads, Signature
 
 TEXT = Type.TEXT
@@ -74,6 +74,19 @@ def ordinal_suffix(number: int) -> str:
     return "th" if number % 100 in (11, 12, 13) else {1: "st", 2: "nd", 3: "rd"}.get(number % 10, "th")
 
 
+def token_pattern(names: Iterable[str], prefixes: str) -> re.Pattern[str]:
+    """Return the regular expression for one part of a template: a pattern, a quoted text or another character."""
+    spellings = [each for name in names for each in (name, name.lower())]
+    codes = "|".join(map(re.escape, sorted([*spellings, "Month", "Mon", "Day", "Dy"], key=len, reverse=True)))
+    literal = r'"(?P<quoted>(?:\\.|[^"])*)"?|\\"|.'
+    return re.compile(rf"(?P<fill>{prefixes})?(?P<code>{codes})(?P<ordinal>TH|th)?|{literal}", re.DOTALL)
+
+
+def literal_text(token: re.Match[str]) -> str:
+    """Return the text of a part of a template that is not a pattern, without its quotes and escapes."""
+    return token[0][-1] if token["quoted"] is None else re.sub(r"(?s)\\(.)", r"\1", token["quoted"])
+
+
 class Patterns:
     """A set of patterns for dates and times. `prefixes` is a regular expression for those that remove padding."""
 
@@ -84,18 +97,15 @@ class Patterns:
         prefixes: str = "FM|fm",
     ) -> None:
         self._numbers, self._words = numbers, words
-        spellings = [each for name in (*numbers, *words) for each in (name, name.lower())]
-        codes = "|".join(map(re.escape, sorted([*spellings, "Month", "Mon", "Day", "Dy"], key=len, reverse=True)))
-        pattern = rf'(?P<fill>{prefixes})?(?P<code>{codes})(?P<ordinal>TH|th)?|"(?P<quoted>[^"]*)"|.'
-        self.token = re.compile(pattern, re.DOTALL)
+        self._token = token_pattern((*numbers, *words), prefixes)
 
     def format(self, value: datetime, template: str, overrides: dict[str, int] | None = None) -> str:
         """Fill in a template. `overrides` has the values of the only patterns that a TIME or an INTERVAL allows."""
-        return self.token.sub(partial(self._replace, value, overrides), check_template(template))
+        return self._token.sub(partial(self._replace, value, overrides), check_template(template))
 
     def _replace(self, value: datetime, overrides: dict[str, int] | None, token: re.Match[str]) -> str:
         if (code := token["code"]) is None:
-            return token[0] if token["quoted"] is None else token["quoted"]
+            return literal_text(token)
         name = code.upper()
         if overrides is not None and name not in overrides:
             raise SqlError("22023", f"the pattern {code} does not apply to a TIME or an INTERVAL")
@@ -141,81 +151,7 @@ def _format_number(value: Decimal | float, template: str) -> str:
         text = text or "0" * (not decimals)
     else:
         text = text.rjust(len(whole) + 1)
-    return parts["before"] + text + "." * bool(parts["point"]) + decimals + parts["after"]
-
-
-_FRACTIONS = ("US", "MS", *(f"FF{places}" for places in range(1, 7)))
-_READABLE = ("YYYY", "YY", "MM", "DD", "DDD", "IYYY", "IW", "ID", "HH24", "HH12", "HH", "MI", "SS", *_FRACTIONS)
-_SEPARATOR = r"[\W_]?+"
-# The text matched by the patterns that are neither fixed-width numbers nor words.
-_READ_FORMS = {
-    "J": "[0-9]{1,7}+",
-    "TZH": "[-+]?[0-9]{1,2}+",
-    "TZM": "[0-9]{1,2}+",
-    "OF": "[-+][0-9]{1,2}+(?::[0-9]{2})?+",
-}
-
-
-@lru_cache(PATTERN_CACHE_SIZE)
-def _compile_reader(template: str) -> tuple[re.Pattern[str], list[str]]:
-    regex, names = "", list[str]()
-    for token in _PATTERNS.token.finditer(check_template(template)):
-        name = (token["code"] or "").upper()
-        if not name:
-            literal = token[0] if token["quoted"] is None else token["quoted"]
-            regex += rf"(?:{re.escape(literal)}|\Z)" if literal.isalnum() or token["quoted"] else _SEPARATOR
-            continue
-        if name in ("TZH", "OF") and regex.endswith(_SEPARATOR):  # The separator must not take the offset's sign.
-            regex = regex.removesuffix("+") + "?"
-        if name not in (*_READABLE, *_READ_FORMS, "MONTH", "MON", "DAY", "DY", "AM", "PM"):
-            raise SqlError("0A000", f"the pattern {name} is not supported for reading a date")
-        form = _READ_FORMS.get(name) or (f"[0-9]{{1,{NUMBERS[name][0]}}}+" if name in NUMBERS else "[a-z]++")
-        field = f"({form})" + "[a-z]{2}" * bool(token["ordinal"])
-        regex += rf"\s*+(?:{field}|\Z)" if names else rf"\s*+{field}"  # The text can end before the template does.
-        names.append(name)
-    return re.compile(regex, re.IGNORECASE), names
-
-
-def read_time(text: str, template: str) -> datetime:
-    """Read a timestamp, which is aware if the template has an offset. Raises 22P02 or 0A000."""
-    pattern, names = _compile_reader(template)
-    match = pattern.match(text)
-    try:
-        if match is None:
-            raise KeyError
-        return _assemble({name: each for name, each in zip(names, match.groups(), strict=True) if each})
-    except (ValueError, KeyError, OverflowError) as cause:
-        error = SqlError("22P02", f"{text[:40]!r} is not a valid date in the format {template[:40]!r}")
-        raise error if isinstance(cause, KeyError) else error.for_postgres(state="22008") from None
-
-
-def _assemble(fields: dict[str, str]) -> datetime:
-    def number(name: str, default: int = 0) -> int:
-        return int(fields.get(name, default))
-
-    year = number("YY") + (2000 if number("YY") < 70 else 1900) if "YY" in fields else number("YYYY", 1)
-    month_name, half = fields.get("MONTH") or fields.get("MON"), fields.get("AM") or fields.get("PM")
-    month = MONTH_NUMBERS[month_name.lower()] if month_name else number("MM", 1)
-    hour = number("HH24", number("HH12", number("HH")))
-    hour = hour % 12 + {"am": 0, "pm": 12}[half.lower()] if half else hour
-    fraction = next((fields[name] for name in _FRACTIONS if name in fields), "")
-    day = date(year, month, number("DD", 1)) + timedelta(days=number("DDD", 1) - 1)
-    if "IYYY" in fields:
-        day = date.fromisocalendar(number("IYYY"), 1, 1) + timedelta(number("ID", 1) - 1, weeks=number("IW", 1) - 1)
-    elif "J" in fields:
-        day = date.fromordinal(number("J") - JULIAN_DAY_OFFSET)
-    value = datetime(day.year, day.month, day.day, hour, number("MI"), number("SS"), int(fraction.ljust(6, "0")))
-    hours, _, minutes = (fields.get("OF") or fields.get("TZH") or "").partition(":")
-    offset = timedelta(hours=abs(int(hours or 0)), minutes=int(minutes or number("TZM")))
-    return value.replace(tzinfo=timezone(-offset if hours[0] == "-" else offset)) if hours else value
-
-
-def _read_instant(text: str, template: str) -> datetime:
-    value = read_time(text, template)
-    try:
-        return value.astimezone(UTC) if value.tzinfo else temporal.to_timestamptz(value)
-    except OverflowError:
-        raise SqlError("22003", "TIMESTAMPTZ is out of range (years 1 to 9999)") from None
+    return parts["before"] + text + "." * bool(fraction) + decimals + parts["after"]
 
 
 FUNCTIONS: Overloads = {
@@ -229,6 +165,4 @@ FUNCTIONS: Overloads = {
         ),
         *(Signature((each, TEXT), TEXT, _format_number) for each in (Type.NUMERIC, Type.REAL)),
     ],
-    "to_date": [Signature((TEXT, TEXT), Type.DATE, lambda text, template: read_time(text, template).date())],
-    "to_timestamp": [Signature((TEXT, TEXT), Type.TIMESTAMPTZ, _read_instant)],
 }

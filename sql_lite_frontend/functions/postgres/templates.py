@@ -7,8 +7,7 @@ from functools import lru_cache, partial
 from math import isfinite
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.numbers import read_numeric
-from argosy.sql.base.values import PATTERN_CACHE_SIZE
+from argosy.sql.base.values import PATTERN_CACHE_SIZE, normalize_numeric
 from argosy.sql.functions.library.templates import TEMPLATE_CHARS_MAX, check_template, ordinal_suffix
 from argosy.sql.functions.postgres.registry import define
 
@@ -92,7 +91,9 @@ def _format_fixed(form: _Template, value: Decimal, has_signed_zero: bool) -> str
     if value.is_finite():
         value = _WIDE.quantize(_WIDE.scaleb(value, form.shift), Decimal(1).scaleb(-len(form.fraction)))
     is_negative, blank = value.is_signed() and (has_signed_zero or bool(value)), "" if "FM" in form.codes else " "
-    cells = _cells(form, value)
+    cells, parts = _cells(form, value), form.parts
+    if cells[-1:] == ["."] and cells[0] not in (".", "#"):  # A point without a digit pattern after it is left out.
+        cells, parts = cells[:-1], tuple(each for each in parts if each[0] != ".")
     shown = [position for position, each in enumerate(cells) if each]
     fixed = {
         "MI": "-" if is_negative else blank,
@@ -102,7 +103,7 @@ def _format_fixed(form: _Template, value: Decimal, has_signed_zero: bool) -> str
     }
     before, after = _anchored_signs(form, is_negative, blank)
     text, position = "", 0
-    for code, spelling in form.parts:
+    for code, spelling in parts:
         if code in ("0", "9", "."):
             text += before * (shown[:1] == [position]) + (cells[position] or blank) + after * (shown[-1:] == [position])
             position += 1
@@ -183,7 +184,7 @@ def _to_number(text: str, template: str) -> Decimal | None:
         raise SqlError("22P02", f'invalid input syntax for type numeric: "{text[:80]}"')
     if len(digits.partition(".")[0].lstrip("0")) > len(form.whole):
         raise SqlError("22003", "numeric field overflow", hint="add digits to the template")
-    return read_numeric("-" * is_negative + digits)
+    return normalize_numeric(Decimal("-" * is_negative + digits))
 
 
 for _kind, _precision in (("int4", 0), ("int8", 0), ("numeric", 0), ("float4", 6), ("float8", 15)):

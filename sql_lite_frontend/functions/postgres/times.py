@@ -11,6 +11,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import MONTH_DAYS, SECOND_MICROS, Interval
 from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, read_interval, to_local
 from argosy.sql.functions.library import templates, times
+from argosy.sql.functions.library.time_input import read_time
 from argosy.sql.functions.postgres.arithmetic import division_by_zero
 from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.postgres.shared import restated, share, shared
@@ -118,15 +119,8 @@ def _to_char(zone: tzinfo, value: datetime, template: str) -> Any:
     return _write_template(value.astimezone(zone), template)
 
 
-def _read_template(text: str, template: str) -> datetime:
-    try:
-        return templates.read_time(text, template)
-    except SqlError as error:
-        raise error.for_postgres(state="22007") if error.postgres_wording[0] == "22P02" else error from None
-
-
 def _to_timestamp(zone: tzinfo, text: str, template: str) -> datetime:
-    value = _read_template(text, template)
+    value = read_time(text, template, find_zone)
     return from_local(value.tzinfo or zone, value.replace(tzinfo=None))
 
 
@@ -197,5 +191,5 @@ define("make_timestamptz", "int4 int4 int4 int4 int4 float8 text?", "timestamptz
 define("to_char", "timestamp text", "text", _write_template)
 define("to_char", "timestamptz text", "text", _to_char, context="zone")
 share("to_char", "interval text", "text", "22007")
-define("to_date", "text text", "date", lambda text, template: _read_template(text, template).date())
+define("to_date", "text text", "date", lambda text, template: read_time(text, template, find_zone).date())
 define("to_timestamp", "text text", "timestamptz", _to_timestamp, context="zone")

@@ -7,7 +7,7 @@ from operator import itemgetter
 from typing import Any
 
 from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.declared import make_fit, padded_length
+from argosy.sql.base.declared import has_own_order, make_fit, padded_length
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.enums import is_enum, is_reference, type_label, unresolved_error
 from argosy.sql.base.errors import SqlError
@@ -33,6 +33,7 @@ from argosy.sql.planner.binding.site import Site, UntypedParameter, postgres_rul
 Form = Callable[[tuple[Expression, ...], int], Expression]  # binds a call, given its arguments and its location
 # The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
 _SQLITE_TIME_SOURCES = ("now", "moment")
+INET_ORDER = "inet_order"  # the operation that gives the sort key of an address
 
 
 def bind_parameter(position: int, types: Sequence[TypeInfo]) -> Expression:
@@ -139,7 +140,7 @@ def to_result(expression: Expression) -> Expression:
 
 def sort_value(expression: Expression, item: ast.OrderByItem) -> Expression:
     """Return the value that an item of ORDER BY sorts by, given its bound expression."""
-    if item.dialect is Dialect.POSTGRES and (expression.type is Type.JSONB or is_enum(expression.declared)):
+    if item.dialect is Dialect.POSTGRES and (expression.type is Type.JSONB or has_own_order(expression.declared)):
         expression = postgres_rules().in_sort_order(expression)
     return expression
 

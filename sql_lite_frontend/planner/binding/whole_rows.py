@@ -50,4 +50,5 @@ def _json_object(names: Sequence[str], values: Sequence[object], binder: "Binder
 
 def _assemble(keys: Sequence[str], _: str, *values: str) -> str:
     """Return the text of an object. The keys are also an argument, so that different rows are different operations."""
-    return check_text_length("{" + ",".join(map("{}:{}".format, keys, values)) + "}")
+    members = (f"{key}:{value or json_text.NULL}" for key, value in zip(keys, values, strict=False))
+    return check_text_length("{" + ",".join(members) + "}")

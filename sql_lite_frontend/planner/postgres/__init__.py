@@ -4,7 +4,7 @@ registry.py      the registries of special forms and of casts
 casts.py         casts, unknown literals and parameters, and the common type of several values
 calls.py         calls of functions and operators
 operators.py     comparisons, conditions and the choice among values
-ordering.py      the order of jsonb and enum values
+ordering.py      the order of jsonb, inet and enum values
 enums.py         the functions of enum types
 forms.py         functions that take values of any type, and the clock
 connection.py    the functions that sleep or take advisory locks

@@ -9,8 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.enums import is_enum, label_position
+from argosy.sql.base.declared import has_own_order
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_volatile, walk
@@ -29,7 +28,7 @@ from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, PERCENTILES,
 from argosy.sql.planner.binding.coercion import strict, to_client_type
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
-from argosy.sql.planner.postgres.ordering import in_sort_order, label_at
+from argosy.sql.planner.postgres.ordering import from_sort_order, in_sort_order
 from argosy.sql.planner.postgres.registry import Arguments, Mode, Site
 
 # Registers an aggregate and returns the field of its result. It takes the name, the input and the `TypeInfo` of the
@@ -76,8 +75,8 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name in ("min", "max", "mode", "percentile_disc"):
         if value.type in JSON_TYPES:
             return None
-        if is_enum(value.declared):
-            return _by_label_order(value, register, name)
+        if has_own_order(value.declared):
+            return _by_own_order(value, register, name)
         result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
         declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
         return register(name, value, result.info._replace(declared=declared))
@@ -102,12 +101,12 @@ def _percentiles(value: Expression, register: Register, name: str) -> Expression
     return register(name, value, result, accumulator=partial(Collector, partial(for_each_fraction, one)))
 
 
-def _by_label_order(value: Expression, register: Register, name: str) -> Expression:
-    """Bind an aggregate that picks one of its enum values. The input of percentile_disc is a pair."""
-    positions, find = in_sort_order(value), elementwise(label_position(value.declared), value.type)
-    if name == "percentile_disc":
-        positions = strict("enum_order", (value,), positions.type, lambda pair: (find(pair[0]), pair[1]))
-    return label_at(register(name, positions, TypeInfo(positions.type, True)), value.declared)
+def _by_own_order(value: Expression, register: Register, name: str) -> Expression:
+    """Bind an aggregate that picks one of its enum or inet values. The input of percentile_disc is a pair."""
+    keys = in_sort_order(value)
+    if name == "percentile_disc" and isinstance(keys, Operation) and (find := keys.function) is not None:
+        keys = replace(keys, function=lambda pair: (find(pair[0]), pair[1]))
+    return from_sort_order(register(name, keys, TypeInfo(keys.type, True)), value.declared)
 
 
 def _bind_numeric(value: Expression, register: Register, site: Site) -> Expression | None:

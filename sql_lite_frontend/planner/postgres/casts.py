@@ -14,7 +14,7 @@ from argosy.sql.base.postgres.fitting import postgres_fit
 from argosy.sql.base.postgres.numbers import fit_precision
 from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type, pg_type_of
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
-from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.postgres.conversions import (
     Conversion,
     Mode,
@@ -82,12 +82,18 @@ def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: 
     )
 
 
+def _clock_word(text: str, target: TypeInfo) -> str:
+    """Return the word, such as `now` or `today`, if reading the text as this type needs the clock."""
+    word = text.strip().lower()
+    is_moment = target.type in TEMPORAL_TYPES
+    return (
+        word if (word == "now" and target.type is Type.TIME) or (is_moment and word in ("now", *_RELATIVE_DAYS)) else ""
+    )
+
+
 def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     """Read a quoted literal. An invalid one is an error even if the statement never evaluates it."""
-    word = text.strip().lower()
-    if (word == "now" and target.type in (*TEMPORAL_TYPES, Type.TIME)) or (
-        word in _RELATIVE_DAYS and target.type in TEMPORAL_TYPES
-    ):
+    if word := _clock_word(text, target):
         value = transaction_time(replace(site, name=f"'{word}'").environment)
         if word != "now":
             today, days = coerce(value, TypeInfo(Type.DATE), Mode.EXPLICIT, site), timedelta(_RELATIVE_DAYS[word])
@@ -133,6 +139,13 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     if value.type is Type.UNKNOWN and isinstance(value, Constant):
         is_qualified = target.declared.startswith("INTERVAL")  # Its fields decide what a bare number means.
         value = _from_literal(value.value, target if is_qualified else kind.info, site)
+    elif (
+        mode is Mode.EXPLICIT
+        and value.type is Type.TEXT
+        and isinstance(value, Constant)
+        and _clock_word(value.value or "", target)
+    ):
+        value = _from_literal(value.value, kind.info, site)  # Old dumps write CURRENT_DATE as ('now'::text)::date.
     elif value.type is Type.UNKNOWN:
         value = _convert(value, from_string(kind), kind.info, site)
     elif (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
@@ -162,10 +175,12 @@ def coerce_to_declared(value: Expression, column: Any, mode: Mode, site: Site) -
     target = TypeInfo(column.type, True, column.declared)
     if column.type is Type.UNKNOWN:
         return value if is_untyped(value) else coerce(value, TEXT, mode, site)
+    is_input = is_literal(value) or value.type in (Type.UNKNOWN, Type.TEXT)
+    is_exact = is_input or getattr(value, "precision", None) is not None
     value = coerce(value, target, mode, site)
     if not getattr(column, "digits", 0):
         return value
-    fit = partial(fit_precision, column.digits, column.scale)
+    fit = partial(fit_precision, column.digits, column.scale, is_exact=is_exact)
     name = f"fit_{column.digits}_{column.scale}"
     return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
 

@@ -1,4 +1,4 @@
-"""The functions of enum types, and the choice among enum values, which follows the order of the labels."""
+"""The functions of enum types."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -9,9 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.parser import ast
-from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import unify
-from argosy.sql.planner.postgres.ordering import in_sort_order, label_at
 from argosy.sql.planner.postgres.registry import Arguments, Site, form
 
 
@@ -26,14 +24,6 @@ def resolve_from_columns(node: ast.Cast, columns: Iterable[Expression]) -> ast.C
 
 def _has_enum(args: Arguments) -> bool:
     return any(is_enum(each.declared) for each in args)
-
-
-@form("least", "greatest")
-def _extreme(args: Arguments, site: Site) -> Expression | None:
-    if not _has_enum(args):
-        return None
-    values, result = unify(args, replace(site, name=site.name.upper()))
-    return label_at(bind_postgres_call(site.name, tuple(map(in_sort_order, values)), site), result.declared)
 
 
 @form("enum_first", "enum_last", "enum_range")

@@ -160,7 +160,8 @@ def _element(value: Expression, site: Site) -> Expression:
 
 @form("json_element")
 def _json_element(args: Arguments, site: Site) -> Expression:
-    return _element(args[0], site)
+    """Bind the input of a JSON aggregate. NULL becomes empty text, so that DISTINCT can tell it from JSON's null."""
+    return Operation("coalesce", (_to_json(args[0], site), Constant("", Type.JSON)), Type.JSON, False)
 
 
 @form("json_member")

@@ -8,8 +8,7 @@ from functools import partial
 from itertools import compress
 from typing import Any
 
-from argosy.sql.base.declared import padded_length
-from argosy.sql.base.enums import is_enum
+from argosy.sql.base.declared import has_own_order, padded_length
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -18,10 +17,10 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
 from argosy.sql.planner.binding.calls import COMPARISONS, membership
 from argosy.sql.planner.binding.coercion import strict, to_client_type, to_result
-from argosy.sql.planner.postgres.calls import bind_overloaded, undefined_call
+from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.postgres.casts import resolve_unknown as typed
-from argosy.sql.planner.postgres.ordering import in_sort_order
+from argosy.sql.planner.postgres.ordering import from_sort_order, in_sort_order
 from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, form
 
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))
@@ -61,7 +60,7 @@ def comparable(left: Expression, right: Expression, site: Site) -> tuple[Express
     left, right = (each if is_untyped(each) else to_client_type(each) for each in (left, right))
     left, right = _beside(left, right, site), _beside(right, left, site)
     kind = _comparison_type(left, right, site)
-    if is_enum(left.declared) and site.name in ("<", "<=", ">", ">="):
+    if has_own_order(left.declared) and site.name in ("<", "<=", ">", ">="):
         return in_sort_order(left), in_sort_order(right)
     return (bare(left), bare(right)) if kind is None else (implicit(left, kind, site), implicit(right, kind, site))
 
@@ -201,6 +200,9 @@ def _extreme(args: Arguments, site: Site) -> Expression | None:
         return None
     values, result = unify(args, replace(site, name=site.name.upper()))
     comparable(values[0], values[0], site)
+    if has_own_order(result.declared):
+        keys = tuple(map(in_sort_order, values))
+        return from_sort_order(bind_postgres_call(site.name, keys, site), result.declared)
     if result.type is Type.JSONB:
         raise SqlError("0A000", f"{site.name} of jsonb is not supported", site.location, "use CASE")
     compute, nullable = partial(_choose, min if site.name == "least" else max), all(each.nullable for each in values)

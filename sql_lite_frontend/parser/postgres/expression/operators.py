@@ -50,7 +50,17 @@ def _compare(translator: "Translator", name: str, left: Node, right: Node, locat
         return compare_rows(
             name, _row(translator, left, width, 2), _row(translator, right, width, 2), location, POSTGRES
         )
-    return call(name, (translator.expression(left), translator.expression(right)), location)
+    operands = translator.expression(left), translator.expression(right)
+    # An upsert compares the old row with the new one. Their columns have the same names, so their JSON can be used.
+    # Between whole rows, `=` and `<>` too take one NULL to equal another.
+    is_upsert = all(isinstance(each, ast.Star) for each in operands) and any(
+        each.table == "excluded" for each in operands
+    )
+    if is_upsert and name in ("=", "<>", "distinct_from"):
+        return call(
+            name, tuple(call("to_jsonb", (ast.WholeRow(each, location),), location) for each in operands), location
+        )
+    return call(name, operands, location)
 
 
 def _width(node: Node) -> int:
@@ -85,12 +95,6 @@ def _array_comparison(quantifier: str, opposite: str) -> Callable[..., Any]:
 
 
 def _distinct(translator: "Translator", _: str, left: Node, right: Node, location: int) -> Any:
-    if "ColumnRef" in left and "ColumnRef" in right:
-        rows = translator.expressions((left, right))
-        # An upsert compares the old row with the new one. Their columns have the same names, so their JSON can be used.
-        if all(isinstance(each, ast.Star) for each in rows) and any(each.table == "excluded" for each in rows):
-            documents = tuple(call("to_jsonb", (ast.WholeRow(each, location),), location) for each in rows)
-            return call("distinct_from", documents, location)
     return _compare(translator, "distinct_from", left, right, location)
 
 

@@ -2,13 +2,12 @@
 
 import re
 from decimal import Decimal, InvalidOperation
-from math import isfinite
 from typing import TYPE_CHECKING, Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PARAMETERS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, normalize_numeric
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, exact_numeric
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import POSTGRES, SCHEMAS, Node, call, rule, unsupported
 
@@ -35,10 +34,7 @@ def _constant(translator: "Translator", fields: Node) -> ast.Constant:
 
 
 def number(text: str, location: int) -> ast.Constant:
-    """Return a numeric literal in the narrowest of integer, bigint and numeric. Raises 22003.
-
-    A literal beyond the range of NUMERIC is a float, because drivers that inline their parameters write floats so.
-    """
+    """Return a numeric literal in the narrowest of integer, bigint and numeric. Raises 22003."""
     text = text.replace("_", "")
     if match := _INTEGER.fullmatch(text):
         value = int(text, 0 if match["prefixed"] else 10)
@@ -46,13 +42,11 @@ def number(text: str, location: int) -> ast.Constant:
             return ast.Constant(value, Type.INTEGER, location, "INT4" if INT4_MIN <= value <= INT4_MAX else "")
         text = str(value)
     try:
-        return ast.Constant(normalize_numeric(Decimal(text)), Type.NUMERIC, location)
-    except SqlError:
-        if isfinite(real := float(text)) and real:
-            return ast.Constant(real, Type.REAL, location)
+        return ast.Constant(exact_numeric(Decimal(text)), Type.NUMERIC, location)
+    except SqlError as error:
+        raise SqlError(error.state, error.message, location, error.hint) from None
     except InvalidOperation:
-        pass
-    raise SqlError("22003", f"{text[:40]} is out of range for type numeric", location)
+        raise SqlError("22003", f"{text[:40]} is out of range for type numeric", location) from None
 
 
 def _parameter(translator: "Translator", fields: Node) -> ast.Parameter:

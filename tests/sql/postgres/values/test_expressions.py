@@ -27,6 +27,48 @@ def test_queries_give_what_postgres_gives(sample, topic):
         assert outcome(sample, query) == expected, query
 
 
+SECTIONS = Path(__file__).with_name("statements.txt").read_text().split("\n== ")[1:]
+
+
+@pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
+def test_script(pg, section):
+    pg.check_script(section)
+
+
+def test_an_inet_index_serves_equality_and_nothing_that_needs_an_order(pg):
+    pg("CREATE TABLE t (id int PRIMARY KEY, ip inet, n int); CREATE INDEX by_ip ON t (ip)")
+    pg("CREATE INDEX high ON t (n) WHERE ip > '10.0.0.2'")
+    assert "by_ip" in str(pg("EXPLAIN SELECT * FROM t WHERE ip = '10.0.0.2'"))
+    plan = str(pg("EXPLAIN SELECT * FROM t WHERE ip > '10.0.0.2' AND n = 1 ORDER BY ip LIMIT 1"))
+    assert "by_ip" not in plan
+    assert "high" not in plan
+
+
+def test_every_way_of_writing_refuses_an_oversized_numeric(pg, run):
+    pg("CREATE TABLE t (n numeric(78, 0))")
+    large = str(2**128 - 1)
+    assert pg.error("INSERT INTO t VALUES ($1)", large).state == "22003"
+    with pytest.raises(SqlError, match="38 significant digits"):
+        pg.answers("COPY t FROM STDIN", [f"{large}\n".encode()])
+    with pytest.raises(SqlError, match="38 significant digits"):
+        run("INSERT INTO t VALUES (CAST(? AS NUMERIC))", (large,))
+    pg("INSERT INTO t VALUES " + ", ".join(["(1e40)"] * 10))
+    assert pg.text("SELECT DISTINCT n FROM t") == [(str(10**40),)]
+
+
+def test_the_other_dialect_reads_dates_alike(run):
+    def value(expression):
+        return run(f"SELECT CAST({expression} AS TEXT)")[0][0]
+
+    assert value("to_date('05/01/2024', 'MM/DD/YY')") == "2024-05-01"
+    assert value("to_timestamp('2024 03:30 P.M.', 'YYYY HH12:MI P.M.')").startswith("2024-01-01 15:30:00")
+    assert value("to_timestamp('2024 12:30:01.2345', 'YYYY HH:MI:SS.MS')").startswith("2024-01-01 12:30:01.234")
+    assert value("CAST('Tue Mar  5 10:11:12 UTC 2024' AS TIMESTAMP)") == "2024-03-05 10:11:12"
+    for arguments in ("'05/01/2024', 'YYYY/MM/DD'", "'2023 366', 'YYYY DDD'", "'0044 BC', 'YYYY BC'", "'', 'YYYY'"):
+        with pytest.raises(SqlError, match="not a valid date"):
+            value(f"to_date({arguments})")
+
+
 def test_values_that_the_engine_lacks_are_refused(pg):
     for value in ("'NaN'::numeric", "'inf'::float8::numeric", "'infinity'::date", "'24:00'::time", "'1'::money"):
         assert pg.error(f"SELECT {value}").state == "0A000", value

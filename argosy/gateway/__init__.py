@@ -10,7 +10,8 @@ the listening sockets and passes them on, so they survive a restart of the gatew
     etcd/      `--etcd-listen`: etcd's v3 API
     rpc/       a server for gRPC and its JSON form
     access/    password logins, and operations with the rights of a user
-    base/      what every protocol gets: the configuration, the connection to the cluster, and an HTTP server
+    base/      what every protocol gets: the configuration, the connection to the cluster, the handling of
+               unexpected errors, and an HTTP server
 
 To add a protocol, write a package with `async def serve(gateway, listener)`, and list it in
 `argosy/gateway/process/protocols.py`.

@@ -173,8 +173,8 @@ class CoroutineRunner:
     1. Each wait has a unique id, and is completed once, by its reply or its timer.
     2. Most waits end long before their timeout. A timer holds only the id, so the rest of a wait is freed when it ends.
        Timers of finished waits are removed whenever the heap has doubled.
-    3. A coroutine's exception goes to its `done` callback or, without one, to the runner's caller. It never reaches
-       another coroutine.
+    3. A coroutine's exception goes to its `done` callback or else to `on_background_done`, which by default raises
+       it in the runner's caller. It never reaches another coroutine.
     4. Large transfers to or from a node extend the timeouts of its requests. Otherwise the callers would retry, and
        send all those bytes again.
     5. A sender that queues a request moves the start of its timeout (`start_timeout`). `on_no_reply(request_id)` is
@@ -199,6 +199,7 @@ class CoroutineRunner:
         self._timeout_starts: dict[int, float] = {}  # The start of the timeout, for requests that were queued.
         self.on_no_reply: Callable[[int], None] = lambda request_id: None
         self.on_woken: Callable[[int], None] = lambda wait_id: None
+        self.on_background_done: DoneCallback = _raise_on_error  # for a coroutine that has no `done` of its own
         self.last_wait_id = 0  # The id of the latest wait, which is also the number of waits so far.
         self.now = 0.0
         self.wake_at = inf  # The time at which `step` is due, or inf if nothing waits.
@@ -218,7 +219,7 @@ class CoroutineRunner:
 
     def start(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
         """Start a coroutine. `done(result, error)` is called when it ends, possibly before this method returns."""
-        self._resume(coroutine, done or _raise_on_error, None)
+        self._resume(coroutine, done or self.on_background_done, None)
 
     def step(self, now: float) -> None:
         """Advance the clock, and resume the coroutines whose timers have expired with None.
@@ -427,6 +428,19 @@ class CoroutineRunner:
         gather.remaining -= 1
         if not gather.remaining and gather.suspended:
             self._resume(gather.coroutine, gather.done, tuple(gather.results), gather.error)
+
+
+def report_error(error: Exception) -> Spawn:
+    """Return an instruction that treats `error` as the failure of a background coroutine, and continues if it may.
+
+    Background work that many callers depend on yields this instead of ending. A gateway then logs the error.
+    """
+    return Spawn(_fail(error))
+
+
+def _fail(error: Exception) -> Coro[None]:
+    yield from ()
+    raise error
 
 
 def _raise_on_error(_: Any, error: BaseException | None) -> None:

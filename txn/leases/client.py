@@ -154,7 +154,7 @@ class LeaseClient:
         try:
             self._shared = yield from self.grant(SHARED_TTL_SECONDS)
             self._database.context.on_close = self.close
-        except (Unavailable, PermissionDenied) as error:
+        except Exception as error:  # The callers that wait for the lease raise it.
             self._shared_failure = error
         self._shared_granted = None
         granted.set()

@@ -5,7 +5,7 @@ from functools import partial
 from math import floor, inf, log2
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather, Sleep, Spawn
+from argosy.node.base.coroutine import Coro, Gather, Sleep, Spawn, report_error
 from argosy.ranges.routing.router import MOVED, Router, SendResult, unit_size
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
@@ -150,7 +150,10 @@ class Renewer:
         while group:
             yield Sleep(max(0.0, started_at + period - now()))
             started_at = now()
-            yield from self._run_round(group, started_at, started_at + period)
+            try:
+                yield from self._run_round(group, started_at, started_at + period)
+            except Exception as error:  # One failed round must not end the renewals of all leases.
+                yield report_error(error)
         del self._groups[period]
 
     def _run_round(self, group: dict[int, KvLease], started_at: float, end: float) -> Coro[None]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
+from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait, report_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.attachments import attach
@@ -100,6 +100,9 @@ class Entry:
             except TRANSIENT_ERRORS as error:
                 # An unanswered delete may still be applied, and must not hit a later entry.
                 reusable = reusable and not isinstance(error, OutcomeUnknown)
+            except Exception as error:  # The row would stay for ever, and block everyone who waits behind it.
+                reusable = False
+                yield report_error(error)
             yield Sleep(RETRY_SECONDS)
         if reusable:
             recipe_client(self.database).free_key(self.key)

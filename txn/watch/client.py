@@ -56,7 +56,7 @@ class KvWatch(Watcher):
         self._target = 0  # the highest timestamp for which progress was requested
         self._marks: list[int] = []  # the timestamps for which the consumer expects a batch
         self._safe_point = 0  # set if the watch has fallen below it
-        self._denial: PermissionDenied | None = None
+        self._error: Exception | None = None
         self._failures, self._failed_at = 0, -inf
         self._signal = Signal()
 
@@ -92,8 +92,8 @@ class KvWatch(Watcher):
                 return
             if self._safe_point:
                 raise HistoryCollected(self._safe_point)
-            if self._denial is not None:
-                raise self._denial
+            if self._error is not None:
+                raise self._error
             if timed_out:
                 return
             self._signal.clear()
@@ -213,7 +213,7 @@ class KvWatch(Watcher):
         if type(reply) is Reply:
             self.buffer.accept(reply)
         elif type(reply) is Denied:
-            self._denial = reply.error()
+            self._error = reply.error()
         elif reply is not None:
             self._safe_point = reply.safe_point
         else:
@@ -232,7 +232,7 @@ class KvWatch(Watcher):
         if self._marks and min(self._marks) <= buffer.resolved:
             buffer.mark_progress(max([each for each in self._marks if each <= buffer.resolved]))
             self._marks = [each for each in self._marks if each > buffer.resolved]
-        has_failed = self._safe_point > 0 or self._denial is not None
+        has_failed = self._safe_point > 0 or self._error is not None
         if has_failed:
             self._stop()
         if buffer.ready or has_failed:
@@ -240,8 +240,16 @@ class KvWatch(Watcher):
 
     def on_denied(self, error: PermissionDenied) -> None:
         """Raise `error` in the consumer after the batches that are ready."""
-        self._denial = error
+        self._error = error
         self.deliver()
+
+    def fail(self, error: Exception) -> None:
+        """Raise `error` in the consumer. The buffer may be incomplete, so it is discarded."""
+        self._error = error
+        self._stop()
+        self._marks = []
+        self.buffer = ChangeBuffer(self._start, self._end, self.buffer.resolved, 0)
+        self._signal.set()
 
     def on_fresh_timestamp(self, timestamp: int) -> None:
         """Advance to `timestamp`, with a progress mark if the consumer wants them."""

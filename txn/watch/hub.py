@@ -54,6 +54,10 @@ class Watcher:
         """Fail, because the connection's user may not look up routes."""
         raise NotImplementedError
 
+    def fail(self, error: Exception) -> None:
+        """Stop at once after an unexpected error, and raise it in the consumer."""
+        raise NotImplementedError
+
     def on_fresh_timestamp(self, timestamp: int) -> None:
         """Advance to a recent timestamp, to stay above the safe point."""
         raise NotImplementedError
@@ -102,11 +106,15 @@ class _Subscription:
         return poll
 
     def forget(self, request: SharedRequest) -> None:
-        del self.by_id[request.request_id], self.by_message[request.message]
+        if self.by_id.pop(request.request_id, None) is not None:  # A failed watch may cancel an answered request.
+            del self.by_message[request.message]
 
 
 class WatchHub:
-    """The watches of one connection. The coroutine `_run` plans and sends their requests while any are open."""
+    """The watches of one connection. The coroutine `_run` plans and sends their requests while any are open.
+
+    An unexpected error goes to the watch that has raised it. If it is in the work that they share, all watches get it.
+    """
 
     def __init__(self, router: Router) -> None:
         self._router = router
@@ -131,7 +139,7 @@ class WatchHub:
         self.schedule(watcher)
         if not self._is_running:
             self._is_running = True
-            yield Spawn(self._run())
+            yield Spawn(self._guarded(self._run()))
 
     def remove(self, watcher: Watcher) -> None:
         """Stop serving a watch that has cancelled its requests."""
@@ -188,21 +196,35 @@ class WatchHub:
             subscription = self._subscriptions[node] = _Subscription(node, subscription_id, router.now())
         return subscription
 
+    def _guarded(self, work: Coro[None]) -> Coro[None]:
+        try:
+            yield from work
+        except Exception as error:
+            for watcher in list(self._watchers):
+                watcher.fail(error)
+            self._subscriptions.clear()
+            self._signal.set()
+
     def _run(self) -> Coro[None]:
+        try:
+            yield from self._serve_watchers()
+        finally:
+            self._is_running = False
+
+    def _serve_watchers(self) -> Coro[None]:
         while self._watchers:
             self._signal.clear()
             now = self._router.now()
             if now >= self._progress_at:
                 self._progress_at = inf
-                yield Spawn(self._progress())
+                yield Spawn(self._guarded(self._progress()))
             wake_at = self._plan_due(now)
             while self._unstarted:
                 yield Spawn(self._unstarted.pop())
             for subscription in list(self._subscriptions.values()):
                 while subscription.needs_poll():
-                    yield Spawn(self._poll(subscription, subscription.next_poll(now)))
+                    yield Spawn(self._guarded(self._poll(subscription, subscription.next_poll(now))))
             yield from Wait(self._signal, min(wake_at, self._progress_at, now + IDLE_SECONDS) - now)
-        self._is_running = False
 
     def _plan_due(self, now: float) -> float:
         """Let the due watches plan, and return the time at which the first of the delayed ones may."""
@@ -214,7 +236,10 @@ class WatchHub:
                 wake_at = min(wake_at, watcher.plan_at)
             else:
                 del self._due[watcher]
-                watcher.plan()
+                try:
+                    watcher.plan()
+                except Exception as error:
+                    watcher.fail(error)
         return wake_at
 
     def _poll(self, subscription: _Subscription, poll: PollWatches) -> Coro[None]:
@@ -238,7 +263,10 @@ class WatchHub:
                 answered.update(request.watchers)
                 self._on_answer(request, answer)
         for watcher in answered:
-            watcher.deliver()
+            try:
+                watcher.deliver()
+            except Exception as error:
+                watcher.fail(error)
             self.schedule(watcher)
         self._signal.set()
 
@@ -253,7 +281,10 @@ class WatchHub:
                 self._start_repair(request.descriptor.start)
             answer = None
         for watcher in request.watchers:
-            watcher.on_reply(request, answer)
+            try:
+                watcher.on_reply(request, answer)
+            except Exception as error:
+                watcher.fail(error)
 
     # -- Routes and progress -----------------------------------------------------------------------------------------
 
@@ -270,6 +301,9 @@ class WatchHub:
         except PermissionDenied as error:
             for watcher in list(self._repairs[key]):
                 watcher.on_denied(error)
+        except Exception as error:
+            for watcher in list(self._repairs[key]):
+                watcher.fail(error)
         for watcher in self._repairs.pop(key):
             self.schedule(watcher)
 

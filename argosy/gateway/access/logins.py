@@ -6,7 +6,9 @@ from collections.abc import Hashable
 
 import trio
 
+from argosy.gateway.base.containment import RETRY_SECONDS
 from argosy.gateway.base.context import Gateway
+from argosy.node.base.coroutine import Coro, Sleep, report_error
 from argosy.node.base.permissions import NAMELESS, is_user_name
 from argosy.node.raftstore.audit import AuditLog
 from argosy.ranges.placement.protocol.access import AccessRules, User
@@ -55,11 +57,21 @@ class Throttle:
             del self._failures[next(iter(self._failures))]
 
 
+def _follow(follower: RulesFollower) -> Coro[None]:
+    """Follow the rules despite errors. The gateway would otherwise keep its last ones for ever."""
+    while True:
+        try:
+            yield from follower.run()
+        except Exception as error:
+            yield report_error(error)
+        yield Sleep(RETRY_SECONDS)
+
+
 class Logins:
     """The logins of one gateway. `host` is always the address of the peer that logs in."""
 
     def __init__(self, gateway: Gateway) -> None:
-        self.audit = AuditLog(gateway.runner.spawn)
+        self.audit = AuditLog(gateway.spawn)
         self.audit.write = gateway.log.info
         self._gateway = gateway
         self._follower: RulesFollower | None = None
@@ -75,7 +87,7 @@ class Logins:
         """Return the current rules. Logins are needed only if they are `enabled`. Raises Unavailable."""
         if self._follower is None:
             self._follower = RulesFollower(self._gateway.database.router)
-            self._gateway.runner.spawn(self._follower.run())
+            self._gateway.spawn(_follow(self._follower))
         if not await self._gateway.run(self._follower.wait_until_current(RULES_TIMEOUT_SECONDS)):
             raise Unavailable(f"cannot check a login, because the placement driver does not respond; {QUORUM_HINT}")
         return self._follower.rules

@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 import trio
 
 from argosy.gateway.base.config import GatewayConfig
+from argosy.gateway.base.containment import log_internal_error
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
@@ -17,6 +18,7 @@ from argosy.runtime.aio.trio import TrioHost
 from argosy.runtime.remote import ClusterConnection
 from argosy.txn.client.connection.client import SEED_NODE
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.errors import OPERATION_ERRORS, PermissionDenied
 
 T = TypeVar("T")
 BURST_SECONDS: Final = 0.002  # The tasks of other protocols are delayed by this long.
@@ -90,6 +92,15 @@ class Gateway:
         """Run a coroutine on the connection. Cancelling the calling task closes the coroutine."""
         return await self.runner.run(coroutine)
 
+    def spawn(self, coroutine: Coro[Any]) -> None:
+        """Start a coroutine that no task waits for. An unexpected error of it is logged."""
+        self.runner.start(coroutine, self.on_background_done)
+
+    def on_background_done(self, _: object, error: BaseException | None) -> None:
+        """Log the error of a coroutine in the background, unless it is an ordinary failure of an operation."""
+        if error is not None and not isinstance(error, (*OPERATION_ERRORS, PermissionDenied)):
+            log_internal_error(self.log, "a background task", error)
+
     async def ask_node(self, node: int, message: Message, seconds: float) -> Any:
         """Send a service request to one node, once. Returns the reply, or None after `seconds`."""
 
@@ -106,4 +117,7 @@ def open_gateway(config: GatewayConfig, log: Any) -> Iterator[Gateway]:
     """Prepare the connection in a trio task. Health checks must always answer, so this does not wait for it."""
     connection = NodeConnection(config)
     with closing(connection), closing(TaskRunner(connection, TrioHost())) as runner:
-        yield Gateway(config, connection, runner, log)
+        gateway = Gateway(config, connection, runner, log)
+        # By default, such an error would stop the connection, which all clients share.
+        connection.client.coroutines.on_background_done = gateway.on_background_done
+        yield gateway

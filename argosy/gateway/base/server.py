@@ -76,10 +76,10 @@ async def serve_application(gateway: Gateway, listener: socket.socket, applicati
             del connections[oldest]
             oldest.socket.close()
         connections[accepted] = None
-        stream: Any = _TimedStream(accepted)
-        if certificate is not None:
-            stream = trio.SSLStream(stream, certificate.context(), server_side=True, https_compatible=True)
         try:
+            stream: Any = _TimedStream(accepted)
+            if certificate is not None:
+                stream = trio.SSLStream(stream, certificate.context(), server_side=True, https_compatible=True)
             await TCPServer(wrapper, config, context, state, stream).run()
         except* (trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError):
             pass

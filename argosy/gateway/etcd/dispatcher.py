@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import trio
 
+from argosy.gateway.base.log import first_error
 from argosy.gateway.etcd.accounts import Account
 from argosy.gateway.etcd.context import TOO_MANY_REQUESTS, CallContext, Services, as_rpc_error, take_request
 from argosy.gateway.etcd.methods import GRPC_METHODS, JSON_METHODS, Method
@@ -69,9 +70,9 @@ class Dispatcher:
                 self._start(method, call, None)
             else:
                 call.on_change = partial(self._on_input, method)
-        except RpcError as error:
+        except Exception as error:
             self._calls.pop(call, None)
-            call.finish(error)
+            call.finish(_status_of(error))
 
     def _on_input(self, method: Method, call: Call) -> None:
         """Start a call once its only request has arrived."""
@@ -83,8 +84,8 @@ class Dispatcher:
                 self._start(method, call, request)
             elif call.requests_ended:
                 raise RpcError(Code.INTERNAL, "grpc: the call has no request")
-        except (RpcError, ArgosyError) as error:
-            call.finish(as_rpc_error(error))
+        except Exception as error:
+            call.finish(_status_of(error))
 
     def _on_change(self, call: Call) -> None:
         context = self._calls.pop(call, None) if call.is_finished else self._calls.get(call)
@@ -122,9 +123,10 @@ class Dispatcher:
     def _start_coroutine(self, method: Method, call: Call, account: Account, request: Any) -> None:
         assert method.coroutine is not None
         coroutine = account.limit(method.coroutine(account.store, self._services.responses, request))
+        is_large = reads_many_keys(request)
         self._running += 1
         self._running_bytes += call.request_bytes
-        if reads_many_keys(request):
+        if is_large:
             self._waiting_reads.append((call, coroutine))
             self._start_large_reads()
         else:
@@ -151,10 +153,9 @@ class Dispatcher:
         try:
             if error is None:
                 call.send(response)
-            call.finish(None if error is None else _status_of(error))
-        except Exception:
-            _log.warning("the gateway could not send a response", exc_info=True)
-            call.exchange.abort()
+        except Exception as failure:
+            error = failure
+        call.finish(None if error is None else _status_of(error))
 
     async def sweep(self) -> None:
         """End the calls that may not continue, until cancelled."""
@@ -177,8 +178,8 @@ class Dispatcher:
         try:
             if self._services.accounts.identify(context.call, rules, ignore_expiry=True) is not context.account:
                 raise RpcError(Code.UNAVAILABLE, "argosy: access control has changed; send the request again")
-        except (RpcError, ArgosyError) as error:
-            context.call.finish(as_rpc_error(error))
+        except Exception as error:
+            context.call.finish(_status_of(error))
 
 
 def _requires_leader(call: Call) -> bool:
@@ -187,8 +188,7 @@ def _requires_leader(call: Call) -> bool:
 
 
 def _status_of(error: BaseException) -> RpcError:
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
+    error = first_error(error)
     if isinstance(error, RpcError | ArgosyError):
         return as_rpc_error(error)
     _log.error("an etcd request failed unexpectedly", exc_info=error)

@@ -7,6 +7,7 @@ from typing import Final
 import trio
 
 from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.base.containment import contained, restarting
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.etcd.accounts import Accounts
 from argosy.gateway.etcd.cluster import VERSION, Cluster
@@ -29,6 +30,7 @@ class _Routes:
     def __init__(self, services: Services, nursery: trio.Nursery) -> None:
         self.dispatcher = Dispatcher(services, nursery)
         self._cluster, self._nursery = services.cluster, nursery
+        self._log = services.gateway.log
         self._health_checks = 0
 
     def on_request(self, peer: Peer, exchange: Exchange) -> None:
@@ -58,10 +60,13 @@ class _Routes:
             refuse(405, Code.UNIMPLEMENTED, "Method Not Allowed")
 
     async def _check_health(self, exchange: Exchange) -> None:
-        problem = await self._cluster.problem.get()
+        problem = "internal error; see the node's log"
+        with contained(self._log, "a health check"):
+            problem = await self._cluster.problem.get()
         self._health_checks -= 1
-        body = encode_json({"health": "false" if problem else "true", "reason": problem})
-        exchange.reply(503 if problem else 200, CONTENT_TYPE, body)
+        with contained(self._log, "a health check"):
+            body = encode_json({"health": "false" if problem else "true", "reason": problem})
+            exchange.reply(503 if problem else 200, CONTENT_TYPE, body)
 
 
 def _refuse(exchange: Exchange, status: int, code: int, text: str) -> None:
@@ -76,7 +81,6 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     certificate = None if config.tls_dir is None else ServerCertificate(config.tls_dir, ALPN_PROTOCOLS, clients=True)
     async with trio.open_nursery() as nursery:
         routes = _Routes(services, nursery)
-        nursery.start_soon(services.cluster.publish)
-        nursery.start_soon(services.cluster.monitor_leader)
-        nursery.start_soon(routes.dispatcher.sweep)
+        for task in (services.cluster.publish, services.cluster.monitor_leader, routes.dispatcher.sweep):
+            nursery.start_soon(restarting, gateway.log, task)
         await serve_rpc(listener, certificate, routes.on_request)

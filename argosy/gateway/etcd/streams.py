@@ -55,7 +55,7 @@ async def _acquire(context: CallContext, request: Any, value: bytes | None) -> C
         return response
     except BaseException:
         # This runs in the background, because a gateway that is stopping must not wait for the cluster.
-        context.services.gateway.runner.spawn(account.limit(contender.withdraw()))
+        context.services.gateway.spawn(account.limit(contender.withdraw()))
         raise
 
 

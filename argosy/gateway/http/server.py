@@ -2,12 +2,14 @@
 
 import socket
 from contextlib import suppress
+from functools import partial
 
 import trio
 
 from argosy.gateway.access.basic import require_login
 from argosy.gateway.access.logins import Logins
 from argosy.gateway.base.asgi import Handler, route
+from argosy.gateway.base.containment import restarting
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.server import serve_application
 from argosy.gateway.http.console.feed import ConsoleFeed
@@ -31,8 +33,8 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     is_private = config.tls_dir is None and not config.insecure and is_loopback(listener.getsockname()[0])
     local_names = {host.lower() for host in config.hosts} if is_private else None
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(_learn_access_rules, logins)
-        nursery.start_soon(feed.run)
+        nursery.start_soon(restarting, gateway.log, partial(_learn_access_rules, logins))
+        nursery.start_soon(restarting, gateway.log, feed.run)
         await serve_application(gateway, listener, route(handlers, local_names))
 
 

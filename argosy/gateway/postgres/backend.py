@@ -236,11 +236,11 @@ class Backend:
     def _to_sql_error(self, error: Exception) -> SqlError:
         if isinstance(error, SqlError):
             return error
+        self._link.log_internal_error(error)
         if isinstance(error, RecursionError):
             return SqlError("54001", "stack depth limit exceeded", hint="nest the statement or its values less deeply")
         if isinstance(error, MemoryError):
             return SqlError("53200", "out of memory")
-        self._link.log_internal_error(error)
         return SqlError("XX000", f"internal error: {error!r:.300}", hint="the node's log shows where it happened")
 
     def _report(self, error: SqlError) -> None:

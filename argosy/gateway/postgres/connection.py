@@ -4,17 +4,17 @@ The gateway's connection to the cluster polls the client's socket, and runs the 
 answers itself. Reading goes on while a statement runs, so a disconnection is noticed. The task only waits for the end.
 """
 
-import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from math import inf
-from pathlib import Path
 from typing import Any, Final
 
 import trio
 
 from argosy.gateway.access.logins import Logins
+from argosy.gateway.base.containment import contained, log_internal_error
 from argosy.gateway.base.context import Gateway
+from argosy.gateway.base.log import origin_of
 from argosy.gateway.postgres.backend import Backend
 from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.login import Client
@@ -28,7 +28,8 @@ READ_AHEAD_BYTES: Final = 256 << 10  # With this much input unanswered, the conn
 INPUT_BYTES_MAX: Final = 256 << 20  # With this much input in all connections, large messages are refused.
 LINGER_SECONDS: Final = 0.5  # for the statements of a client that has left without waiting for their answers
 COMMIT_SECONDS_MAX: Final = 60.0  # for a commit in progress when its client leaves
-TRACEBACK_FRAMES: Final = 8
+CONNECTION: Final = "a PostgreSQL connection"
+TOO_LARGE_MESSAGE: Final = "a PostgreSQL connection has run out of memory or stack"
 
 
 @dataclass(slots=True)
@@ -44,10 +45,11 @@ class Shared:
         self.threads = Threads(self.gateway.runner)
 
     def log_internal_error(self, error: Exception) -> None:
-        """Log where an error was raised. Its message is left out, because it may quote a statement or a value."""
-        frames = reversed(traceback.extract_tb(error.__traceback__)[-TRACEBACK_FRAMES:])
-        where = " < ".join(f"{'/'.join(Path(each.filename).parts[-2:])}:{each.lineno}" for each in frames)
-        self.gateway.log.error("internal error in a PostgreSQL connection", why=type(error).__name__, where=where)
+        """Log an error without its message. A statement that is too large for the gateway is not its fault."""
+        if isinstance(error, MemoryError | RecursionError):
+            self.gateway.log.warning(TOO_LARGE_MESSAGE, why=type(error).__name__, where=origin_of(error))
+        else:
+            log_internal_error(self.gateway.log, CONNECTION, error)
 
 
 class Connection:
@@ -90,12 +92,13 @@ class Connection:
             self._nursery = None
             self._stop_worker()
             self._shared.input_bytes -= self._counted_bytes
-            self._shared.gateway.runner.spawn(self._as_user(self._session.close()))
+            self._shared.gateway.spawn(self._as_user(self._session.close()))
 
     def terminate(self, error: SqlError) -> None:
         """End the connection, and tell the client why."""
         if not self._backend.is_closed:
-            self._channel.write(self._backend.farewell(error))
+            with contained(self._shared.gateway.log, CONNECTION):
+                self._channel.write(self._backend.farewell(error))
         self._end()
 
     def cancel(self, reason: str = "user request") -> None:
@@ -113,7 +116,8 @@ class Connection:
                 change = "access control was enabled" if self._client.user is None else "its user was removed"
                 self.terminate(SqlError("28000", f"terminating connection because {change}"))
 
-    def _fail(self, error: Exception) -> None:
+    def fail(self, error: Exception) -> None:
+        """End the connection after an unexpected error."""
         self.log_internal_error(error)
         self.terminate(SqlError("XX000", "terminating connection after an internal error"))
 
@@ -149,7 +153,7 @@ class Connection:
             self._stop_reading()
             self._disconnected.set()
             if not isinstance(error, Disconnected):
-                self._fail(error)
+                self.fail(error)
 
     def _feed(self, data: bytes) -> None:
         queue = self._backend.input
@@ -181,7 +185,7 @@ class Connection:
             if self._backend.is_ready and self._on_timeout is not None:
                 self._set_timer(inf, None)
             self._worker = self._work()
-            self._shared.gateway.runner.spawn(self._as_user(self._worker))
+            self._shared.gateway.spawn(self._as_user(self._worker))
 
     def _stop_worker(self) -> None:
         worker, self._worker = self._worker, None
@@ -196,7 +200,7 @@ class Connection:
             yield from self._backend.process()
             self._start_idle_timer()
         except Exception as error:
-            self._fail(error)
+            self.fail(error)
         self._worker = None
         self._count_input()
         if self._backend.is_closed:

@@ -11,10 +11,11 @@ import trio
 
 from argosy.gateway.access.logins import Logins
 from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.base.containment import contained, restarting
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.channel import Channel, Disconnected
-from argosy.gateway.postgres.connection import Connection, Shared
+from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
@@ -44,7 +45,7 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     server = _Server(gateway, is_public=not is_loopback(listener.getsockname()[0]))
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(server.follow_access_rules)
+        nursery.start_soon(restarting, gateway.log, server.follow_access_rules)
         while True:
             await trio.lowlevel.wait_readable(listener)
             try:
@@ -54,7 +55,7 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
             except OSError:
                 await trio.sleep(ACCEPT_RETRY_SECONDS)
                 continue
-            nursery.start_soon(server.serve_connection, Channel(accepted, address[0]))
+            nursery.start_soon(server.serve_connection, accepted, address[0])
 
 
 def _role_of(user: User, rules: AccessRules) -> Role:
@@ -88,11 +89,14 @@ class _Server:
         while True:
             await trio.sleep(ACCESS_CHECK_SECONDS)
             for connection in self._connections.values():
-                connection.check_access()
+                try:
+                    connection.check_access()
+                except Exception as error:
+                    connection.fail(error)
 
-    async def serve_connection(self, channel: Channel) -> None:
+    async def serve_connection(self, accepted: socket.socket, host: str) -> None:
         """Serve one connection to its end. No error of it reaches the others."""
-        with closing(channel):
+        with contained(self._shared.gateway.log, CONNECTION), accepted, closing(Channel(accepted, host)) as channel:
             try:
                 client = await self._log_in(channel)
                 if isinstance(client, CancelRequest):
@@ -104,7 +108,7 @@ class _Server:
             except SqlError as error:
                 channel.write(error_response(error, "FATAL"))
             except Exception as error:
-                self._shared.log_internal_error(error.exceptions[0] if isinstance(error, ExceptionGroup) else error)
+                self._shared.log_internal_error(error)
                 channel.write(error_response(SqlError("XX000", "internal error"), "FATAL"))
 
     async def _log_in(self, channel: Channel) -> Client | CancelRequest:

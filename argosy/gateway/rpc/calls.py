@@ -1,7 +1,9 @@
 """A call as a service sees it, and the limit on the bytes that all calls buffer."""
 
+import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from contextlib import suppress
 from math import inf
 from typing import Any, Final
 
@@ -12,6 +14,8 @@ MESSAGE_BYTES_MAX: Final = 2 << 20
 BACKLOG_BYTES_MAX: Final = 4 << 20  # the requests of one call that its service has not taken yet
 BUFFERED_BYTES_MAX: Final = 256 << 20  # the requests and responses of all calls
 UNCOUNTED_BYTES_MAX: Final = 4 << 10  # Smaller buffers are bounded by the number of calls.
+
+_log = logging.getLogger("argosy.gateway")
 
 
 class BufferBudget:
@@ -82,12 +86,17 @@ class Call(Receiver, ABC):
             self._account()
 
     def finish(self, error: RpcError | None = None) -> None:
-        """End the call after the responses that it has sent."""
+        """End the call after the responses that it has sent. If the status cannot be sent, the call is aborted."""
         if not self.is_finished:
             self.is_finished = True
             self._input.clear()
-            self._end(error)
-            self._account()
+            try:
+                self._end(error)
+                self._account()
+            except Exception:  # The caller may be serving other calls too.
+                _log.warning("the gateway could not send a response", exc_info=True)
+                with suppress(Exception):
+                    self.exchange.abort()
             self.on_change(self)
 
     def evict(self) -> None:

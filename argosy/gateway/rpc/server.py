@@ -137,11 +137,15 @@ async def serve_rpc(listener: socket.socket, certificate: ServerCertificate | No
         try:
             _keep_alive(stream)
             await client.run(on_request, streams)
+        finally:
+            clients.pop(client, None)
+
+    async def serve_contained(stream: trio.SocketStream) -> None:
+        try:
+            await serve_connection(stream)
         except* (trio.BrokenResourceError, trio.ClosedResourceError, OSError, Malformed):
             pass
         except* Exception:  # One client must not end the other connections.
             _log.warning("the gateway closed a connection after an error", exc_info=True)
-        finally:
-            clients.pop(client, None)
 
-    await trio.serve_listeners(serve_connection, [trio.SocketListener(trio.socket.from_stdlib_socket(listener))])
+    await trio.serve_listeners(serve_contained, [trio.SocketListener(trio.socket.from_stdlib_socket(listener))])

@@ -87,7 +87,9 @@ def _scan_file(
     hint = "line {:,}: {}".format(*scan.first_rejected) if scan.first_rejected else ""
     if not reader.fields:
         raise ShellError(f"{path} has no line with a JSON object, and no array of objects", hint)
-    if table is None and not scan.row_count and not (len(reader.fields) == 1 and scan.empty_row_count):
+    # A file with only a header gives an empty table.
+    has_lines = scan.first_rejected or "FROM LINE" in options.given or "TO LINE" in options.given
+    if table is None and not scan.row_count and has_lines and not (len(reader.fields) == 1 and scan.empty_row_count):
         raise ShellError(f"cannot infer the column types, because {path} has no valid rows", hint)
     return source, reader, scan
 

@@ -367,3 +367,31 @@ def test_fast_path_agrees_with_the_csv_module(pieces):
     rows = [each.error or each.fields or [""] for each in dialect.records(lines, 1)]
     columns = dialect.columns(lines, len(rows[0]))
     assert columns is None or [list(row) for row in zip(*columns, strict=True)] == rows
+
+
+@pytest.mark.parametrize(
+    ("text", "names", "rows"),
+    [
+        ("id,name,note\n1,Ann\n2,Bob\n", "id name note", [(1, "Ann", None), (2, "Bob", None)]),
+        ('"a","b"\n"r1",1,2\n"r2",3,4\n', "row_name a b", [("r1", 1, 2), ("r2", 3, 4)]),
+        ("a,b\n", "line a b", []),
+        ("country,2020,2021\nNO,1,2\nSE,3,4\n", "country _2020 _2021", [("NO", 1, 2), ("SE", 3, 4)]),
+        ("id,phone\n1,555.123.456\n2,600.700.800\n", "id phone", [(1, "555.123.456"), (2, "600.700.800")]),
+        ("id,total\n1,555.123.456\n2,1.700.800\n", "id total", [(1, 555123456), (2, 1700800)]),
+    ],
+    ids=["short rows", "row names", "only a header", "years as names", "phone numbers", "thousands points"],
+)
+def test_irregular_file_is_read(shell, load, text, names, rows):
+    assert import_succeeded(load("f.csv", text, "t"))
+    types, loaded = contents(shell)
+    assert (list(types), loaded) == (names.split(), rows)
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [("item,cost\ntea,1,5\nmilk,2,25\n", "no valid rows"), ("Ann,2020,2021\nBob,1999,2004\n", "may be a row")],
+    ids=["decimal commas are no row names", "years in every row are no names"],
+)
+def test_file_that_only_resembles_an_irregular_one_is_refused(shell, load, text, message):
+    assert message in load("f.csv", text, "t")
+    assert contents(shell) == ({}, [])

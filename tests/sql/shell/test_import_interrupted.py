@@ -15,7 +15,7 @@ from tests.sql.shell.import_output import import_succeeded, rejected_lines
 def test_unreadable_files_and_invalid_arguments_are_rejected(shell, load, tmp_path):
     assert "the file is empty" in load("f.csv", "", "t")
     assert "has no line with a JSON object" in load("f.json", "", "t")
-    assert "cannot infer the column types" in load("f.csv", "a,b\n", "t")
+    assert "cannot infer the column types" in load("f.csv", "a,b\n1\n", "t")
     assert "HINT: line 2: the row has 3 fields, but the first line has 2" in load("f.csv", "a,b\n1,2,3\n1\n", "t")
     assert "unsupported extension; use one of .csv, .tsv" in load("f.xls", "", "t")
     assert "missing or invalid arguments for .import" in load("f.csv", "a\n1\n", "")

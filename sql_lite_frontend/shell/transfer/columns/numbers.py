@@ -40,6 +40,8 @@ PADDED_FRACTION = re.compile(r"\.[0-9]+0$", re.MULTILINE)
 CODE = re.compile(r"\+.*|-?0[0-9].*|-0|-?[0-9]+E[0-9]+|-?,.*")
 # These may be footnotes, grades, phone numbers or IP addresses, unless the column also has fractions.
 DOUBTFUL = re.compile(r"\([0-9]+\)|[0-9]+-|[0-9]+(?: [0-9]+)+|[0-9]+(?:\.[0-9]+){3}")
+# These are taken for amounts with thousands points only if the column also has numbers of another form.
+DOTTED_PHONE = re.compile(r"[0-9]{3}\.[0-9]{3}\.[0-9]{3}")
 
 
 def read_number(text: str, mark: str) -> str | None:
@@ -67,17 +69,23 @@ class NumberProfile:
         self.seen = False
         self.only: dict[str, str] = {}
         self.either: dict[str, str] = {}
-        self.doubtful = ""
+        self._doubtful = self._dotted_phone = ""
+        self._has_other_than_phones = False
         self.has_fraction = self.has_integer = False  # Values with two readings do not count.
         self._has_long_integer = self._needs_numeric = self._too_long = self._padded = False
         self._scales: set[int] = set()
         self._fractions: set[str] = set()
 
+    @property
+    def doubtful(self) -> str:
+        """The first value that may be a code, or an empty string."""
+        return self._doubtful or ("" if self._has_other_than_phones else self._dotted_phone)
+
     def observe(self, texts: Sequence[str]) -> Sequence[str]:
         """Record the numbers among `texts`, and return the other texts."""
         joined = "\n".join(texts) + "\n"
         if PLAIN_NUMBERS.fullmatch(joined) and joined.count("\n") == len(texts):
-            self.seen = True
+            self.seen = self._has_other_than_phones = True
             self.has_integer = self.has_integer or joined.count(".") < len(texts)
             if "." in joined:
                 self._observe_plain_fractions(texts, joined)
@@ -109,6 +117,10 @@ class NumberProfile:
         if number is None or (self._infer and CODE.fullmatch(stripped)):
             return False
         self.seen = True
+        if self._infer and DOTTED_PHONE.fullmatch(stripped):
+            self._dotted_phone = self._dotted_phone or text
+        else:
+            self._has_other_than_phones = True
         if with_point and with_comma and with_point != with_comma:
             self.either.setdefault("." if "." in stripped else ",", text)
             return True
@@ -119,7 +131,7 @@ class NumberProfile:
         else:
             self.has_fraction = True
         if self._infer:
-            self.doubtful = self.doubtful or (text if DOUBTFUL.fullmatch(stripped) else "")
+            self._doubtful = self._doubtful or (text if DOUBTFUL.fullmatch(stripped) else "")
             self._observe_digits(number)
         return True
 

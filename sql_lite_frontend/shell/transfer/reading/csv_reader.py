@@ -24,6 +24,7 @@ from argosy.sql.shell.transfer.reading.source import Source
 from argosy.sql.storage.catalog import Table
 
 SAMPLE_LINES = 300
+ROW_NAME_COLUMN = "row_name"
 MARKDOWN_FENCE = re.compile(r"```\w*\s*")
 QUOTE_HINT = "add QUOTE NONE if quotes are part of the text, or ESCAPE '\\' if the file writes a quote as \\\""
 
@@ -44,7 +45,7 @@ class CsvReader:
         self.skipped: Counter[str] = Counter()
         with source.open() as reader:
             sample = self._read_sample(reader)
-        self._layout = layout = self._detect(*sample)
+        self._layout = layout = self._with_row_names(self._detect(*sample), sample[0], sample[1])
         unquoted = "".join(self._dialect.split_quoted("".join(sample[0]))[::2])
         self.quotes_everything = not unquoted.strip(f"{self.delimiter} \r\n")
         self._comment = layout.comment if options.comment is None else options.comment
@@ -59,6 +60,8 @@ class CsvReader:
         # One row with an extra empty field may have an unquoted delimiter in a value, so most rows must have it.
         longer = sum(len(each.fields) > width and not any(each.fields[width:]) for each in layout.rows)
         self._extra_delimiters = longer * 2 > len(layout.rows)
+        # Some programs leave out empty fields at the end. If other rows are complete, a short one is malformed.
+        self._pads_rows = bool(layout.rows) and all(1 < len(each.fields) < width for each in layout.rows)
         spellings = (str, str.lower, str.upper, str.title, "\ufeff{}".format, '\ufeff"{}"'.format)
         self._header_words = {spell(each) for each in self._header if each for spell in spellings}
 
@@ -103,6 +106,17 @@ class CsvReader:
             layout = detect_layout(self._source.path, self._dialect.records(lines, first_line), options, table)
         return layout
 
+    def _with_row_names(self, layout: Layout, lines: list[str], first_line: int) -> Layout:
+        """Add a name for the first column if the header has none, as R's `write.table` saves its quoted row names."""
+        header, rows = layout.first, layout.rows
+        is_wider = all(len(each.fields) == len(header.fields) + 1 for each in rows)
+        if not (layout.has_header and is_wider and any(each.fields[-1] for each in rows)):
+            return layout
+        is_quoted = all(lines[each.first - first_line].startswith('"') for each in (header, *rows))
+        if not is_quoted or len({each.fields[0] for each in rows}) < len(rows):
+            return layout
+        return replace(layout, first=header._replace(fields=[ROW_NAME_COLUMN, *header.fields]))
+
     def _is_rectangular(self, lines: list[str], names: Sequence[str]) -> bool:
         """Return whether the detected delimiter splits all lines alike, although the extension says TSV."""
         widths = {len(each.fields) for each in self._dialect.records(lines, 1) if not is_blank(each)}
@@ -132,6 +146,8 @@ class CsvReader:
             parts.append(f"escape {dialect.escape}")
         if dialect.trim:
             parts.append("spaces around fields trimmed")
+        if self._pads_rows:
+            parts.append("missing fields at the end of rows are NULL")
         parts += [f"{count:,} {kind}{'s' * (count > 1)} skipped" for kind, count in self.skipped.items()]
         if layout.first.first > 1:
             parts.append(f"{'header' if layout.has_header else 'no header, first row'} in line {layout.first.first:,}")
@@ -200,6 +216,8 @@ class CsvReader:
                 self._check_quoting(record, lines[line - start : record.last - start + 1])
             if self._extra_delimiters and not any(fields[width:]):
                 fields = fields[:width]
+            if self._pads_rows and len(fields) > 1:
+                fields = fields + [""] * (width - len(fields))
             if record.error:
                 batch.rejected.append((line, record.error))
             elif not any(fields) and max(len(fields), 1) == width and line > self.keep_empty_until:

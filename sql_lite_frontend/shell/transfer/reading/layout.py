@@ -27,6 +27,7 @@ HEADER_WORDS = re.compile(
     r"(?:\w+ ){0,2}(?:id|name)|(?:sur|first|last|full|user|f|l|vor|nach)name|e ?mail(?: address)?|address|title"
     r"|description|date|city|country|phone|code|category|status"
 )
+YEAR = re.compile(r"\s*(?:1[89]|2[01])[0-9]{2}\s*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +172,7 @@ def _is_header(records: Sequence[Record], position: int, names: Sequence[str]) -
 def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options: Options) -> None:
     """Raise `ShellError` unless the record is clearly the only header line of a new table."""
     line, width = _line(first), len(first.fields)
-    if value := next(filter(looks_like_value, first.fields), ""):
+    if (value := next(filter(looks_like_value, first.fields), "")) and not _names_years(first, rows):
         raise ShellError(
             f"{line} of {path} may be a row: {value.strip()} does not look like a column name",
             "add HEADER after the table name if the line names the columns, NO HEADER if it is a row, or SKIP N if "
@@ -194,6 +195,18 @@ def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options
             f"add SKIP {second.first - 1} if {line} is a title, FROM LINE {second.last + 1} if line {second.first:,} "
             "holds units, or HEADER if it is a row",
         )
+
+
+def _names_years(first: Record, rows: Sequence[Record]) -> bool:
+    """Return whether a record has names and then evenly spaced years, which the rows below it do not have."""
+    positions = [position for position, each in enumerate(first.fields) if looks_like_value(each)]
+    texts = [first.fields[each] for each in positions]
+    if len(texts) < 2 or not positions[0] or not all(map(YEAR.fullmatch, texts)):
+        return False
+    steps = {int(later) - int(earlier) for earlier, later in pairwise(texts)}
+    below = [row.fields[each] for row in rows[:EXAMINED_ROWS] for each in positions if each < len(row.fields)]
+    is_even = len(steps) == 1 and abs(steps.pop()) in (1, 2, 5, 10)
+    return is_even and 2 * sum(bool(YEAR.fullmatch(each)) for each in below) < len(below)
 
 
 def _check_first_row(path: Path, first: Record, rows: Sequence[Record], table: Table, names: Sequence[str]) -> None:

@@ -1,5 +1,7 @@
 """Helpers for the conversion of sqlglot's nodes: positions, unsupported arguments, and names."""
 
+from importlib.machinery import ExtensionFileLoader
+from importlib.util import find_spec
 from typing import Any
 
 from argosy.sql.base.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
@@ -9,10 +11,19 @@ from argosy.sql.parser import ast
 try:
     from sqlglot import exp as exp  # also imported from here by the other parser modules
 except ImportError as error:
-    raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
+    raise ImportError("SQL needs the `sql` extra: run pip install '.[sql]' in a clone of Argosy") from error
 
 IGNORED_ARGS = ("typed", "safe", "big_int")  # sqlglot's internal annotations
 SCHEMA_NAMES = ("public", "main")  # the names of the only schema in PostgreSQL and in SQLite
+
+
+def require_interpreted_sqlglot() -> None:
+    """Raise ImportError if sqlglot's parser is compiled. Argosy's grammar cannot extend the compiled class."""
+    if isinstance(getattr(find_spec("sqlglot.parser"), "loader", None), ExtensionFileLoader):
+        raise ImportError(
+            "SQL does not work with sqlglot's compiled build: run pip uninstall sqlglotc, "
+            "or install Argosy in an environment of its own"
+        )
 
 
 def location_of(parsed: Any) -> int:

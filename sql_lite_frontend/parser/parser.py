@@ -37,13 +37,12 @@ from argosy.sql.parser.utility.control import CONTROL_KEYWORDS, parse_control
 from argosy.sql.parser.utility.sequence import parse_sequence_statement
 from argosy.sql.parser.utility.table_definition import parse_create_table
 
-try:
-    from sqlglot import exp, parser, tokens
-    from sqlglot.dialects.dialect import Dialect
-    from sqlglot.errors import ParseError, TokenError
-    from sqlglot.tokenizer_core import Token, TokenType
-except ImportError as error:
-    raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
+# These follow the imports above, which explain the problem if sqlglot is missing or compiled.
+# isort: split
+from sqlglot import exp, parser, tokens
+from sqlglot.dialects.dialect import Dialect
+from sqlglot.errors import ParseError, TokenError
+from sqlglot.tokenizer_core import Token, TokenType
 
 
 def _parse_substring(sql_parser: Any) -> Any:

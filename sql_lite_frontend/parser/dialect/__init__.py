@@ -4,3 +4,7 @@ quoting.py      names in brackets and backticks, prefixed and dollar-quoted stri
 type_names.py   type names of several words
 grammar.py      operators, interval literals and functions with keywords among their arguments
 """
+
+from argosy.sql.parser.conversion import require_interpreted_sqlglot
+
+require_interpreted_sqlglot()

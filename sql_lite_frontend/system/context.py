@@ -51,6 +51,13 @@ class CatalogCache:
 
     objects: CatalogObjects
     tables: dict[int, tuple[tuple[str, str] | None, TableRows]] = field(default_factory=dict)
+    _for_dumps: "CatalogCache | None" = None
+
+    def for_dumps(self) -> "CatalogCache":
+        """Return the cache of the catalog as pg_dump sees it."""
+        if self._for_dumps is None:
+            self._for_dumps = CatalogCache(self.objects.for_dumps())
+        return self._for_dumps
 
 
 class Size(NamedTuple):
@@ -121,6 +128,11 @@ class SystemContext(ABC):
     def qualifies_names(self) -> bool:
         """Whether names are written with the schema `public`. pg_dump asks for that with an empty search path."""
         return PUBLIC not in self.search_path
+
+    @cached_property
+    def is_dump(self) -> bool:
+        """Whether the session gets definitions in a form that PostgreSQL can load. pg_dump empties the search path."""
+        return not self.setting("search_path").strip('" ')
 
     @cached_property
     def roles(self) -> Mapping[int, Role]:

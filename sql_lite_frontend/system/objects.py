@@ -6,7 +6,7 @@ takes its place. Columns are numbered by position, and a hidden row id is left o
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any, NamedTuple
 from zlib import crc32
@@ -16,7 +16,7 @@ from argosy.sql.base.postgres.types import PgType, enum_type
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
-from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS
+from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS, row_key_sequence
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
 from argosy.sql.system.types import type_key
@@ -28,6 +28,7 @@ OWNER_OID = 10
 SCHEMA_OWNER, SCHEMA_OWNER_OID = "pg_database_owner", 6171
 DATABASE_OID = 16384
 FIRST_ROLE_OID, FIRST_MEMBER_OID = 1 << 15, 1 << 30
+FIRST_ROW_KEY_ID = 1 << 29  # The sequences of `for_dumps` have ids that no stored object has.
 OID_MAX = (1 << 31) - 1  # Some clients read OIDs as signed integers.
 
 
@@ -153,6 +154,21 @@ class CatalogObjects:
         for each in (*self.tables, *self.views):
             each.type_oid = self._member_oid(each, "type", 0)
             self.row_types[each.type_oid] = each
+
+    def for_dumps(self) -> "CatalogObjects":
+        """Return these objects with each generated key as an identity column, which PostgreSQL can generate too."""
+        sources = [each.source for each in (*self.views, *self.sequences)]
+        for table in (each.source for each in self.tables):
+            name = row_key_sequence(table)
+            if name and self.find(PUBLIC, name) is None:
+                columns, position = list(table.columns), table.primary_key[0]
+                columns[position] = replace(columns[position], autoincrement=True, sequence=name)
+                sources.append(Sequence(FIRST_ROW_KEY_ID + table.id, name, owner_id=table.id))
+                table = replace(table, columns=tuple(columns))
+            sources.append(table)
+        objects = CatalogObjects(sources)
+        objects.add_types(self.enums.values(), self.extensions)
+        return objects
 
     def add_types(self, enums: Iterable[EnumType], extensions: Iterable[str]) -> None:
         """Add the enum types and the extensions."""

@@ -7,6 +7,7 @@ from typing import Any, NoReturn
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.relations import system_relations
+from argosy.sql.executor.generation.keys import last_key
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Schema, Sequence, Table, View, all_enums, all_extensions
 from argosy.sql.storage.counters import sequence_counter
@@ -60,7 +61,9 @@ class StatementContext(SystemContext):
     def cache(self) -> CatalogCache:
         """Return the cache of the statement's catalog version."""
         cache: CatalogCache | None = self._schema.system_catalog
-        return self._wait(self._read_catalog) if cache is None else cache
+        if cache is None:
+            self._wait(self._read_catalog)
+        return cache.for_dumps() if self.is_dump else cache
 
     def size(self, relation: Relation) -> Size:
         """Return the size of a table or an index."""
@@ -129,4 +132,9 @@ class StatementContext(SystemContext):
             # An engine gives its unused values back by marking the first of them as the next one.
             previous = position.value - counter.increment
             was_drawn = position.value != counter.first and counter.minimum <= previous <= counter.maximum
-            self._last_values[each.oid] = position.value if position.used else previous if was_drawn else None
+            last = position.value if position.used else previous if was_drawn else None
+            # An AUTOINCREMENT key follows the highest key in the table. In PostgreSQL it follows only the sequence.
+            if self.is_dump and each.owner is not None and each.owner[1].column.autoincrement:
+                highest = yield from last_key(each.owner[0].source, self._state.transaction)
+                last = highest if highest > (last or 0) else last
+            self._last_values[each.oid] = last

@@ -13,7 +13,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_source, postgres_source
 from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
-from argosy.sql.planner.stored.sequences import sequence_view
+from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX, row_key_sequence, row_key_view, sequence_view
 from argosy.sql.storage.catalog import Schema, View
 from argosy.txn.client.transaction import KvTransaction
 
@@ -98,6 +98,10 @@ def load_views(statement: Any, schema: Schema, transaction: KvTransaction) -> Co
         view = yield from schema.view(transaction, name)
         if view is None and is_postgres and (sequence := (yield from schema.sequence(transaction, name))):
             view = sequence_view(sequence)
+        if view is None and is_postgres and name.endswith(ROW_KEY_SUFFIX):
+            table = yield from schema.table(transaction, name.removesuffix(ROW_KEY_SUFFIX))
+            if table is not None and row_key_sequence(table) and (yield from schema.table(transaction, name)) is None:
+                view = row_key_view(table)
         if view is not None:
             views[name] = view
             names += [(each, postgres_source(view.text) is not None) for each in view.dependencies]

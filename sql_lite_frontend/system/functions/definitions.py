@@ -43,7 +43,7 @@ def require_attribute(relation: Relation, name: str) -> Attribute:
 
 
 def _style(context: SystemContext, pretty: bool) -> Style:
-    return Style(pretty, context.qualifies_names, context.backend.text_encoder)
+    return Style(pretty, context.qualifies_names, context.backend.text_encoder, context.is_dump)
 
 
 def _expression(context: SystemContext, handle: str, _: int, pretty: bool = False) -> str | None:

@@ -32,6 +32,7 @@ from argosy.sql.system.printing.expressions import (
     relation_literal,
 )
 from argosy.sql.system.printing.fragments import ATOM, CALL, PLAIN, Fragment, Style
+from argosy.sql.system.printing.portable import PortablePrinter
 from argosy.sql.system.types import type_key
 
 _QUALIFIED = re.compile(r'"?public"?\s*\.', re.IGNORECASE)
@@ -44,7 +45,8 @@ def print_expression(table: Relation, stored: str, style: Style, target_oid: int
     scope.add_table(table.name, table_fields(table.source, table.name))
     binder = Binder(scope, (), {}, no_hook, lambda **_: _ENVIRONMENT)
     try:
-        printer = ExpressionPrinter(binder, source or EXPRESSION_PREFIX + stored, style)
+        kind = PortablePrinter if style.portable and source is None else ExpressionPrinter
+        printer = kind(binder, source or EXPRESSION_PREFIX + stored, style)
         return printer.print(parse_stored_expression(stored), target_oid)
     except (UnprintableError, SqlError):
         return Fragment(f"({source or stored})", ATOM, 0)

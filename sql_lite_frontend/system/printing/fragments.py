@@ -14,11 +14,15 @@ _PRIORITIES = {"+": 1, "-": 1, "*": 2, "/": 2, "%": 2}
 
 
 class Style(NamedTuple):
-    """The choice of the pretty form, of names with the schema `public`, and of the format of constants."""
+    """The choice of the pretty form, of names with the schema `public`, and of the format of constants.
+
+    With `portable`, SQLite's functions are replaced by PostgreSQL's.
+    """
 
     pretty: bool = False
     qualified: bool = False
     encoder: Callable[[Any], Encoder] = text_encoder
+    portable: bool = False
 
 
 PLAIN = Style()

@@ -9,6 +9,7 @@ templates.py      to_char and to_number of numbers
 hashing.py        hashtext
 strings.py        functions of text and bytea
 patterns.py       regular expressions and SIMILAR TO
+greediness.py     the choice between the shortest and the longest match
 times.py          dates, times and intervals
 fields.py         the fields of dates, times and intervals: extraction and truncation
 documents.py      json and jsonb

@@ -12,6 +12,15 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
+from argosy.sql.functions.postgres.greediness import (
+    BRACKETS,
+    TOKEN,
+    ShortestMatcher,
+    all_lazy,
+    has_lazy,
+    looks_ahead,
+    prefers_shortest,
+)
 from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.signature import check_length
 
@@ -19,10 +28,6 @@ MATCH_SECONDS_MAX = 1.0
 PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
 REPEAT_MAX = 255
 
-_BRACKETS = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*+\]"
-_TOKEN = re.compile(
-    rf"\\.|\[\[:[<>]:\]\]|{_BRACKETS}|\{{([0-9]{{1,9}})(?:,([0-9]{{0,9}}))?\}}|\(\?(?:<?[=!]|[:#])?|.", re.DOTALL
-)
 _PREFIX = re.compile(r"\*\*\*=|(?:\*\*\*:)?(?:\(\?([a-z]+)\))?")
 _START, _END = r"\m", r"\M"
 _REPLACEMENTS = {r"\y": r"\b", r"\Y": r"\B", r"\b": r"\x08", r"\B": r"\\", r"\e": r"\x1b", "{": r"\{"}
@@ -37,7 +42,7 @@ def _invalid(reason: object) -> SqlError:
 
 def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> str:
     parts, sizes, last, repeated = [], [0], 0, False
-    for match in _TOKEN.finditer(pattern):
+    for match in TOKEN.finditer(pattern):
         token, is_repeat = match[0], bool(match[1]) or match[0] in "*+"
         if token == "(?" or (is_repeat and repeated):
             raise _invalid("quantifier operand invalid")
@@ -75,10 +80,14 @@ def _compile(pattern: str, letters: str, longest: bool) -> Any:
     newline = next((each for each in reversed(letters) if each in "mnpsw"), "s")
     flags = regex.IGNORECASE * (letters.rfind("i") > letters.rfind("c")) | regex.VERBOSE * ("x" in letters)
     flags |= regex.DOTALL * (newline in "sw") | regex.MULTILINE * (newline in "mnw")
-    flags |= regex.POSIX * (longest and "|" in body and not re.search(r"[*+?}]\?", body))
-    source = _translate(re.escape(body) if "q" in letters else body, newline in "sw", newline in "mnw")
+    body = re.escape(body) if "q" in letters else body
+    sources = [_translate(each, newline in "sw", newline in "mnw") for each in (body, all_lazy(body))]
     try:
-        return regex.compile(source, flags, cache_pattern=False)
+        if longest and prefers_shortest(body):
+            exact, lazy = (regex.compile(each, flags, cache_pattern=False) for each in sources)
+            return ShortestMatcher(exact, lazy, looks_ahead(body))
+        flags |= regex.POSIX * (longest and ("|" in body or has_lazy(body)))
+        return regex.compile(sources[0], flags, cache_pattern=False)
     except (regex.error, OverflowError, RecursionError) as error:
         raise _invalid(error) from None
 
@@ -177,12 +186,12 @@ def _similar_to_escape(pattern: str, escape: str = "\\") -> str:
         return separator
 
     escaped = f"{re.escape(escape)}.?|" if escape else ""
-    return "^(?:" + re.sub(f"{escaped}{_BRACKETS}|.", convert, pattern, flags=re.DOTALL) + ")$"
+    return "^(?:" + re.sub(f"{escaped}{BRACKETS}|.", convert, pattern, flags=re.DOTALL) + ")$"
 
 
 def _similar_substring(text: str, pattern: str, escape: str) -> str | None:
     head, separator, rest = _similar_to_escape(pattern, escape).partition("){1,1}?(")
-    return _substr(text, (head.replace(".*", ".*?") if separator else head) + separator + rest, group=1)
+    return _substr(text, (all_lazy(head) if separator else head) + separator + rest, group=1)
 
 
 define("~", "text text", "bool", _matches)

@@ -32,9 +32,7 @@ def test_a_token_is_bound_to_its_cluster_user_password_and_expiry():
 def test_an_expired_token_lasts_only_where_it_stays_in_use(monkeypatch):
     def gateway_accounts():
         database = KvDatabase(Client([], lambda: 0.5, b"cluster").router)
-        return Accounts(
-            SimpleNamespace(database=database, runner=SimpleNamespace(spawn=None), log=SimpleNamespace(info=None))
-        )
+        return Accounts(SimpleNamespace(database=database, spawn=None, log=SimpleNamespace(info=None)))
 
     def identify(gateway, now):
         monkeypatch.setattr(accounts, "wall_time", lambda: now)

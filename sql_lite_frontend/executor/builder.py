@@ -36,10 +36,10 @@ from argosy.sql.optimizer.joins.estimates import TableRows
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.context import PlanContext, QueryPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
 from argosy.sql.planner.query.outputs import with_client_types
 from argosy.sql.planner.select import plan_query
-from argosy.sql.planner.subquery import PlanContext, QueryPlan, Tables
 from argosy.sql.planner.with_writes import HIDDEN_WRITE, WRITE, plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.txn.client.transaction import KvTransaction

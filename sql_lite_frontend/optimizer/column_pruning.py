@@ -31,12 +31,7 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
                 left_lookup=node.left_lookup and replace(node.left_lookup, fields=pruned.left.fields),
             )
         case plan.Project():
-            kept = [
-                pair
-                for pair in zip(node.expressions, node.fields, strict=True)
-                if pair[1] in needed or nodes.is_volatile(pair[0])
-            ]
-            node = replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))
+            node = _prune_outputs(node, needed)
             child_needs = nodes.referenced_fields(*node.expressions)
         case plan.GroupBy():
             child_needs = nodes.referenced_fields(*node.keys, *(each.argument for each in node.aggregates))
@@ -65,6 +60,12 @@ def _prune(node: Any, needed: dict[Field, None]) -> Any:
         case _:
             child_needs = dict.fromkeys(node.source.fields) if hasattr(node, "source") else {}
     return map_children(node, lambda each: _prune(each, child_needs))
+
+
+def _prune_outputs(node: plan.Project, needed: dict[Field, None]) -> plan.Project:
+    pairs = zip(node.expressions, node.fields, strict=True)
+    kept = [(value, field) for value, field in pairs if field in needed or nodes.is_volatile(value)]
+    return replace(node, expressions=tuple(each for each, _ in kept), fields=tuple(each for _, each in kept))
 
 
 def _window_inputs(node: plan.Window) -> dict[Field, None]:

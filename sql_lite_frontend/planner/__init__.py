@@ -5,7 +5,8 @@ write_plan.py          those of INSERT, UPDATE and DELETE
 binder.py              name resolution and type checking of expressions
 binding/               the type rules of casts, operators and functions
 select.py              SELECT, VALUES and set operations
-subquery.py            subqueries in expressions, and the planning context
+context.py             the state for planning a statement, and the scopes of outer queries
+subquery.py            subqueries in expressions
 postgres/              the type rules of PostgreSQL's dialect
 arrays/                those of its arrays
 sets/                  set-returning functions and LATERAL

@@ -8,7 +8,7 @@ from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue
+from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue, Operation
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.calls import COMPARISONS, SPECIAL_FORMS, bind_call
@@ -165,6 +165,7 @@ class Binder:
         self._hook = hook
         self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
         self._environment = environment
+        self.on_choice: Callable[[Operation], None] | None = None  # called with each bound CASE or COALESCE
 
     def bind(self, node: Any) -> Expression:
         """Bind an AST expression. Raises SqlError with the position in the text."""
@@ -203,7 +204,10 @@ class Binder:
                 raise SqlError("42601", "* cannot be used as a value", node.location)
         assert isinstance(node, ast.Call), f"unknown expression node: {node!r}"
         shared = [each for each in _shared_operands(node) if id(each) not in self._shared]
-        return self._bind_sharing(shared, node) if shared else self._bind_call(node)
+        bound = self._bind_sharing(shared, node) if shared else self._bind_call(node)
+        if self.on_choice and isinstance(bound, Operation) and bound.name in ("case", "coalesce"):
+            self.on_choice(bound)
+        return bound
 
     def _bind_sharing(self, shared: Sequence[Any], node: ast.Call) -> Expression:
         """Bind a call that uses some operands several times, so that each volatile one is evaluated once."""

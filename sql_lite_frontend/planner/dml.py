@@ -26,12 +26,13 @@ from argosy.sql.planner.columns import (
     output_fields,
     plan_row_update,
 )
+from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.insert_rows import InsertRows
 from argosy.sql.planner.query.from_clause import FromPlanner, table_scan
 from argosy.sql.planner.query.outputs import expand_stars, output_names
 from argosy.sql.planner.stored.defaults import bind_default
 from argosy.sql.planner.stored.indexes import inferred_indexes
-from argosy.sql.planner.subquery import ClauseBinder, PlanContext, QueryPlan
+from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Index, Table
 
 __all__ = ["DmlPlanner", "column_default"]

@@ -13,8 +13,9 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.columns import coerce_to_column, column_position, generated_column_error, output_fields
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.stored.defaults import bind_default, default_sequence
-from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.planner.uniform_values import UNIFORM_ROWS_MIN, uniform_column
 from argosy.sql.storage.catalog import Table
 

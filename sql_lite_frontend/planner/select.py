@@ -15,6 +15,7 @@ from argosy.sql.planner.binder import (
     replace_with_fields,
     spelling_of,
 )
+from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.from_clause import FromPlanner
 from argosy.sql.planner.query.generators import plan_recursive
@@ -23,7 +24,7 @@ from argosy.sql.planner.query.outputs import expand_stars, finish_query, output_
 from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
 from argosy.sql.planner.query.windows import WindowPlanner
 from argosy.sql.planner.sets.select_list import SetPlanner, distinct_on
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
+from argosy.sql.planner.subquery import ClauseBinder
 
 
 def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope | None) -> QueryPlan:

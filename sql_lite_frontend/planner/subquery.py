@@ -6,24 +6,23 @@ that it uses becomes an extra parameter of its plan. Spans, point reads and limi
 other parameter.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from collections.abc import Sequence
+from dataclasses import replace
 from operator import getitem
 from typing import Any
 
 from argosy.sql.base.arrays import element_declared
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import (
     Constant,
     Expression,
     Field,
     Operation,
     Parameter,
+    conjoin,
     referenced_fields,
-    substitute,
     walk,
 )
 from argosy.sql.expression.quantified import compare_any, row_in_subquery
@@ -31,207 +30,11 @@ from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
+from argosy.sql.planner.binding.branches import branch_conditions, row_limit
 from argosy.sql.planner.binding.coercion import coerce_operands
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS
 from argosy.sql.planner.binding.site import Site, postgres_rules
-from argosy.sql.storage.catalog import Table
-
-Tables = Mapping[str, Table | None]
-TRIALS_MAX = 2_000
-
-
-@dataclass(frozen=True, slots=True)
-class QueryPlan:
-    """A plan and the names of its result columns.
-
-    `unknowns` holds, by position, the UNKNOWN literals and parameters that the plan returns as text. An INSERT or a set
-    operation gives them a type of its own instead.
-    """
-
-    root: Any
-    columns: tuple[str, ...]
-    unknowns: Mapping[int, Expression] = field(default_factory=dict)
-
-    @property
-    def values(self) -> tuple[Expression, ...]:
-        """The fields of the result, or the entries of `unknowns` in their place."""
-        return tuple(self.unknowns.get(position, each) for position, each in enumerate(self.root.fields))
-
-
-@dataclass(slots=True)
-class PlanContext:
-    """The state for planning one statement: its tables, its parameters and its uncorrelated subqueries.
-
-    `plan_query` plans a nested query. `init_plans` collects the uncorrelated subqueries in evaluation order.
-    `work_tables` has one entry for each recursive query whose recursive part is being planned.
-    `shared_queries` has the init plan and the column names of each WITH query that is evaluated only once.
-    """
-
-    tables: Tables
-    param_types: Sequence[TypeInfo]
-    param_positions: Mapping[str, int]
-    plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
-    init_plans: list[plan.InitPlan] = field(default_factory=list)
-    work_tables: list[plan.WorkTable] = field(default_factory=list)
-    shared_queries: dict[ast.WithQuery, tuple[plan.InitPlan, tuple[str, ...]]] = field(default_factory=dict)
-    outer_scopes: list["OuterScope"] = field(default_factory=list)
-    extra_params: int = 0
-    environment_parameter: Parameter | None = None
-    uses_session: bool = False
-    _subquery_count: int = 0
-    _trial_count: int = 0
-
-    @contextmanager
-    def trial(self, location: int) -> Iterator[None]:
-        """Undo the effects of the binding that is done inside the context.
-
-        Raises 54001 after too many trials, because each level of nested trials doubles the work.
-        """
-        self._trial_count += 1
-        if self._trial_count > TRIALS_MAX:
-            message = f"statement has more than {TRIALS_MAX} aggregates that may belong to an outer query"
-            raise SqlError("54001", message, location)
-        saved = [(each, set(each.correlated), set(each.inherited)) for each in self.outer_scopes]
-        init_plan_count, subquery_count = len(self.init_plans), self._subquery_count
-        yield
-        del self.init_plans[init_plan_count:], self.outer_scopes[len(saved) :]
-        self._subquery_count = subquery_count
-        for scope, correlated, inherited in saved:
-            scope.inherited.intersection_update(inherited)
-            for column in scope.correlated.keys() - correlated:
-                del scope.correlated[column]
-
-    def environment(self, session: bool = False) -> Parameter:
-        """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""
-        self.uses_session |= session
-        if self.environment_parameter is None:
-            self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
-        return self.environment_parameter
-
-    def site(self, dialect: Dialect, name: str, location: int) -> Site | None:
-        """Return the context for PostgreSQL's conversions in a clause, or None in the other dialect."""
-        return Site(name, location, self.environment) if dialect is Dialect.POSTGRES else None
-
-    def new_parameter(self, field: Field, name: str) -> Parameter:
-        """Allocate an internal parameter that holds a value of `field`."""
-        self.extra_params += 1
-        return Parameter(
-            len(self.param_types) + self.extra_params - 1,
-            field.type,
-            field.nullable,
-            name,
-            field.literal,
-            field.declared,
-        )
-
-    def next_subquery_number(self) -> int:
-        """Return the next number for labelling a subquery in EXPLAIN."""
-        self._subquery_count += 1
-        return self._subquery_count
-
-
-class OuterScope:
-    """The outer columns that are visible to one subquery.
-
-    `correlated` maps the columns that it uses from the directly enclosing query to their parameters. `inherited` holds
-    the parameter positions of the columns that it uses from queries further out. `bind` binds an expression in the
-    clause that contains the subquery.
-    """
-
-    def __init__(self, context: PlanContext, scope: Scope, bind: Callable[[Any], Expression] | None = None) -> None:
-        self._context = context
-        self._scope = scope
-        self._bind = bind
-        self.correlated: dict[Field, Parameter] = {}
-        self.inherited: set[int] = set()
-        context.outer_scopes.append(self)
-
-    def aggregate(self, node: ast.Call) -> Expression:
-        """Bind an aggregate in the enclosing query, and return its value inside the subquery. Raises 42803."""
-        if self._bind is None:
-            message = f"aggregate function {node.name} cannot use the columns of an outer query here"
-            raise SqlError("42803", message, node.location, "compute it in a subquery of FROM")
-        value = self._bind(node)
-        if isinstance(self._scope, QueryScope) and (further := self._scope.outer) is not None:
-            parameters = (each for each in walk(value) if isinstance(each, Parameter))
-            self.inherited.update(each.position for each in parameters if further.is_outer_ref(each))
-        return substitute(value, lambda each: self.parameter(each) if isinstance(each, Field) else None)
-
-    def resolve(self, column: ast.Column) -> Expression | None:
-        """Resolve a column of an enclosing query to a parameter, or return None if there is no such column."""
-        expression = self._scope.try_resolve(column)
-        if isinstance(expression, Field):
-            return self.parameter(expression)
-        if isinstance(expression, Parameter):
-            self.inherited.add(expression.position)
-        return expression
-
-    def parameter(self, column: Field) -> Parameter:
-        """Return the parameter that holds a column of the directly enclosing query, and allocate it on first use."""
-        if column not in self.correlated:
-            self.correlated[column] = self._context.new_parameter(column, f"outer {column}")
-        return self.correlated[column]
-
-    def beyond(self, levels: int) -> "OuterScope | None":
-        """Return the outer columns of a WITH query that was defined `levels` subqueries further out."""
-        if not levels:
-            return self
-        further = self._scope.outer if isinstance(self._scope, QueryScope) else None
-        further = None if further is None else further.beyond(levels - 1)
-        return None if further is None else FurtherScope(self, further)
-
-    def find_table(self, table: str) -> Scope | None:
-        """Return the enclosing scope that has a table of this name, if there is one."""
-        return self._scope.find_table(table)
-
-    def is_outer_ref(self, expression: Expression) -> bool:
-        """Return whether `expression` is a reference to an outer column."""
-        return isinstance(expression, Parameter) and (
-            expression.position in self.inherited or expression in self.correlated.values()
-        )
-
-
-class FurtherScope(OuterScope):
-    """The columns of `further`, as seen from the subquery whose outer scope is `inner`."""
-
-    def __init__(self, inner: OuterScope, further: OuterScope) -> None:
-        self._inner, self._further = inner, further
-        self.correlated, self.inherited = inner.correlated, inner.inherited
-
-    def resolve(self, column: ast.Column) -> Expression | None:
-        """Resolve a column further out, which makes the subquery a correlated one."""
-        expression = self._further.resolve(column)
-        if isinstance(expression, Parameter):
-            self.inherited.add(expression.position)
-        return expression
-
-    def aggregate(self, node: ast.Call) -> Expression:
-        """Bind an aggregate further out, which makes the subquery a correlated one."""
-        value = self._further.aggregate(node)
-        parameters = (each for each in walk(value) if isinstance(each, Parameter))
-        self.inherited.update(each.position for each in parameters if self._further.is_outer_ref(each))
-        return value
-
-    def find_table(self, table: str) -> Scope | None:
-        """Return the scope further out that has a table of this name, if there is one."""
-        return self._further.find_table(table)
-
-    def beyond(self, levels: int) -> OuterScope | None:
-        """Return the outer columns of a WITH query that was defined still further out."""
-        further = self._further.beyond(levels)
-        return None if further is None else FurtherScope(self._inner, further)
-
-
-class QueryScope(Scope):
-    """The scope of a query that may be inside another."""
-
-    def __init__(self, outer: OuterScope | None) -> None:
-        super().__init__(None if outer is None else outer.resolve, ignores_case=True)
-        self.outer = outer
-
-    def find_table(self, table: str) -> Scope | None:
-        """Return the innermost scope that has a table of exactly this name, if there is one."""
-        return super().find_table(table) or (None if self.outer is None else self.outer.find_table(table))
+from argosy.sql.planner.context import OuterScope, PlanContext, QueryScope
 
 
 class ClauseBinder:
@@ -251,6 +54,7 @@ class ClauseBinder:
         self.bound_subqueries: dict[int, Expression] = {}
         self.pending_applies: list[plan.Apply] = []
         self._row_subqueries: dict[int, tuple[Expression, tuple[Field, ...]]] = {}  # by the identity of their query
+        self._volatile: dict[Expression, Expression | None] = {}  # the condition of each volatile subquery, by holder
 
     def attach_applies(self, source: Any) -> Any:
         """Wrap `source` in the pending Apply nodes, so that its rows carry the subquery results."""
@@ -359,14 +163,53 @@ class ClauseBinder:
     def _register_subquery(self, kind: str, root: Any, outer_scope: OuterScope, value: Field) -> Field | Parameter:
         """Register a subquery and return the holder of its result: a field if it is correlated, or else a parameter."""
         name = f"subquery {self._context.next_subquery_number()}"
+        holder: Field | Parameter
         if outer_scope.correlated or outer_scope.inherited:
             holder = replace(value, name=name)
             positions = tuple(each.position for each in outer_scope.correlated.values())
             self.pending_applies.append(plan.Apply(None, kind, root, tuple(outer_scope.correlated), positions, holder))
-            return holder
-        parameter = self._context.new_parameter(value, name)
-        self._context.init_plans.append(plan.InitPlan(name, kind, root, parameter.position))
-        return parameter
+        else:
+            holder = self._context.new_parameter(value, name)
+            self._context.init_plans.append(plan.InitPlan(name, kind, root, holder.position))
+        if plan.is_volatile(root):
+            self._volatile[holder] = None
+            self.binder.on_choice = self._restrict_to_branches
+        return holder
+
+    def _restrict_to_branches(self, choice: Operation) -> None:
+        """Make the volatile subqueries in a CASE or a COALESCE run only if their branch is reached.
+
+        That needs a condition whose inputs are known before the subquery runs.
+        """
+        context, applies = self._context, self.pending_applies
+        for holder, condition in branch_conditions(choice, self._volatile):
+            inner = self._volatile[holder]
+            condition = conjoin(condition, inner) or condition
+            if isinstance(holder, Parameter):
+                outer = self._scope.outer if isinstance(self._scope, QueryScope) else None
+                if referenced_fields(condition) or (outer and any(map(outer.is_outer_ref, walk(condition)))):
+                    continue
+                for number, each in enumerate(context.init_plans):
+                    if each.position == holder.position:
+                        query = plan.Limit(each.query.source if inner else each.query, row_limit(condition), None)
+                        context.init_plans[number] = replace(each, query=query)
+            elif referenced_fields(condition).keys() <= {*self._scope.fields, *(each.result_field for each in applies)}:
+                parameter = context.new_parameter(Field("", Type.BOOLEAN, False), "branch is taken")
+                for number, apply in enumerate(applies):
+                    if apply.result_field is holder:
+                        applies[number] = _with_condition(apply, condition, parameter, replaces=inner is not None)
+            else:
+                continue
+            self._volatile[holder] = condition
+
+
+def _with_condition(apply: plan.Apply, condition: Expression, parameter: Parameter, replaces: bool) -> plan.Apply:
+    """Return a subquery that runs only if a condition holds. With `replaces`, it has had another one so far."""
+    if replaces:
+        return replace(apply, arguments=(*apply.arguments[:-1], condition))
+    query = plan.Limit(apply.query, row_limit(parameter), None)
+    arguments, positions = (*apply.arguments, condition), (*apply.positions, parameter.position)
+    return replace(apply, query=query, arguments=arguments, positions=positions)
 
 
 def _is_aggregate(node: Any) -> bool:

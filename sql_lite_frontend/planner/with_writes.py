@@ -12,8 +12,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.query.outputs import output_field
-from argosy.sql.planner.subquery import PlanContext, QueryPlan
 
 # The kinds of `InitPlan`. A later part of the statement reads the table of a hidden write, and must not see the change.
 WRITE, HIDDEN_WRITE = "write", "hidden write"

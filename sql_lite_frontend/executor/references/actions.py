@@ -10,9 +10,9 @@ from argosy.sql.expression.compiler import Rows, compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.planner import plan
 from argosy.sql.planner.columns import coerce_to_column, old_column_positions, plan_row_update
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import bind_default
-from argosy.sql.planner.subquery import PlanContext
 from argosy.sql.storage.index_entries import tuple_getter
 
 ACTION_CACHE_SIZE = 256

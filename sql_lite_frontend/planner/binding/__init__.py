@@ -2,6 +2,7 @@
 
 coercion.py      casts, implicit conversions and comparisons
 calls.py         operators and function calls
+branches.py      the conditions under which the branches of CASE and COALESCE are reached
 overloads.py     the choice among the overloads of a function
 json_forms.py    JSON functions that take values of any type
 whole_rows.py    the row of a table as a JSON object

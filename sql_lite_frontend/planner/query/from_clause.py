@@ -6,7 +6,7 @@ from typing import Any
 
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import JOINS_MAX
-from argosy.sql.expression.nodes import Expression, Field, conjoin
+from argosy.sql.expression.nodes import Expression, Field, conjoin, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (
@@ -14,12 +14,13 @@ from argosy.sql.planner.binder import (
     bind_comparison,
 )
 from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope, Tables
 from argosy.sql.planner.query.generators import plan_table_function
 from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.query.with_queries import plan_with_query
 from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope, Tables
+from argosy.sql.planner.subquery import ClauseBinder
 
 
 def table_scan(name: ast.TableName, tables: Tables, nullable: bool = False) -> plan.Scan:
@@ -156,9 +157,10 @@ def _join_node(left: Any, right: Any, join: ast.Join, condition: Expression | No
     if join.kind == "inner" and binder.pending_applies:
         return plan.with_filter(binder.attach_applies(plan.Join(left, right, False, None)), condition)
     for apply in binder.pending_applies:
-        if all(each in right.fields for each in apply.arguments):
+        used = referenced_fields(*apply.arguments)
+        if all(each in right.fields for each in used):
             right = replace(apply, source=right)
-        elif all(each in left.fields for each in apply.arguments):
+        elif all(each in left.fields for each in used):
             left = replace(apply, source=left)
         else:
             assert join.condition is not None, "a USING clause cannot contain subqueries"

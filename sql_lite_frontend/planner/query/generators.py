@@ -10,9 +10,10 @@ from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import bind_call, cast, unify_types
+from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.query.set_operations import apply_order_and_limit, balanced_union, unify_operands
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
+from argosy.sql.planner.subquery import ClauseBinder
 
 TYPE_ROUNDS_MAX = 4  # times that the recursive parts are planned before the column types must have settled
 

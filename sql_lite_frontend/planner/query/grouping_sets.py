@@ -9,8 +9,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.query.set_operations import balanced_union
-from argosy.sql.planner.subquery import PlanContext
 
 
 class GroupingSets:

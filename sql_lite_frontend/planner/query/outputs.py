@@ -18,7 +18,8 @@ from argosy.sql.planner.binder import (
     replace_with_fields,
 )
 from argosy.sql.planner.binding.coercion import sort_value, to_result, unknown_as_text
-from argosy.sql.planner.subquery import ClauseBinder, QueryPlan
+from argosy.sql.planner.context import QueryPlan
+from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.planner.system.nodes import ImplicitField
 
 

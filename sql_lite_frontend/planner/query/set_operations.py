@@ -17,8 +17,9 @@ from argosy.sql.planner.binder import (
     unify_types,
 )
 from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
+from argosy.sql.planner.subquery import ClauseBinder
 
 
 def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope | None) -> QueryPlan:

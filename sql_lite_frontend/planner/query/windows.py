@@ -17,9 +17,10 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope, assignment_cast, bind_call, cast, unify_types
 from argosy.sql.planner.binding.coercion import coerce_operands, sort_value, unknown_as_text
 from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.outputs import output_field
-from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.planner.subquery import ClauseBinder
 
 WindowKey = tuple[tuple[Field, ...], tuple[plan.SortKey, ...]]
 DEFAULT_FRAME = ast.Frame("range", ast.FrameBound(-1), ast.FrameBound(0))

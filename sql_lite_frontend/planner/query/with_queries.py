@@ -13,8 +13,8 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.context import FurtherScope, OuterScope, PlanContext, QueryPlan
 from argosy.sql.planner.stored.views import find_nodes
-from argosy.sql.planner.subquery import FurtherScope, OuterScope, PlanContext, QueryPlan
 
 VOLATILE_FUNCTIONS = frozenset(
     (

@@ -9,10 +9,11 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field, FunctionValue
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
+from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.postgres.casts import resolve_unknown
 from argosy.sql.planner.sets.functions import find_set_function
 from argosy.sql.planner.sets.records import bind_json_records
-from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, QueryPlan, QueryScope
+from argosy.sql.planner.subquery import ClauseBinder
 
 
 def plan_function_item(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:

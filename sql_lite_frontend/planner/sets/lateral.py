@@ -13,7 +13,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.subquery import FurtherScope, OuterScope, PlanContext, QueryScope
+from argosy.sql.planner.context import FurtherScope, OuterScope, PlanContext, QueryScope
 
 
 def is_lateral(item: ast.FromItem) -> bool:

@@ -14,10 +14,11 @@ from argosy.sql.planner.binder import Binder, Scope, cast
 from argosy.sql.planner.binding.coercion import is_sqlite_time
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import coerce_to_column, column_default, enforce_not_null
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Column, Table
 
 _NAME = r'"(?:[^"]|"")+"|[^".\s]+'

@@ -5,7 +5,7 @@ from argosy.sql.base.system.relations import system_relations
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
-from argosy.sql.planner.subquery import PlanContext
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.system.nodes import ImplicitField, SystemScan
 
 

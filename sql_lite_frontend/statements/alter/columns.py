@@ -10,9 +10,9 @@ from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import is_volatile
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import bind_default
-from argosy.sql.planner.subquery import PlanContext
 from argosy.sql.statements.alter.constraints import drop_constraint, require_no_nulls
 from argosy.sql.statements.alter.rewrite import rewrite_table, save_layout
 from argosy.sql.statements.alter.shape import find_column, has_column, require_new_column, with_column, with_columns

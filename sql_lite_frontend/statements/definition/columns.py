@@ -16,13 +16,14 @@ from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import postgres_source
 from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import coerce_default, nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.planner.stored.moments import with_offsets
-from argosy.sql.planner.subquery import ClauseBinder, PlanContext
+from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.statements.definition.sequences import create_owned_sequence
 from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.catalog_writes import Rng

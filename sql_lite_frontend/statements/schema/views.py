@@ -21,10 +21,10 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import to_client_type
+from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.enums import references_in, resolve_enums, resolve_parameters
 from argosy.sql.planner.stored.views import expand_views, find_nodes, load_views, parse_view_query
-from argosy.sql.planner.subquery import PlanContext, QueryPlan
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.source_text import rename_at, replace_table
 from argosy.sql.storage.catalog import Column, Table, View, all_views

@@ -49,7 +49,7 @@ def test_a_literal_of_a_row_subquery_takes_the_type_of_its_column(run):
 
 
 def test_nested_outer_aggregates_cannot_multiply_the_planning_time(pg, monkeypatch):
-    monkeypatch.setattr("argosy.sql.planner.subquery.TRIALS_MAX", 20)
+    monkeypatch.setattr("argosy.sql.planner.context.TRIALS_MAX", 20)
     query = "1"
     for _ in range(7):
         query = f"(SELECT max({query}))"

@@ -1,0 +1,219 @@
+"""The state for planning one statement, and the scopes through which a subquery sees the queries around it."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.expression.nodes import (
+    Expression,
+    Field,
+    Parameter,
+    substitute,
+    walk,
+)
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.site import Site
+from argosy.sql.storage.catalog import Table
+
+Tables = Mapping[str, Table | None]
+TRIALS_MAX = 2_000
+
+
+@dataclass(frozen=True, slots=True)
+class QueryPlan:
+    """A plan and the names of its result columns.
+
+    `unknowns` holds, by position, the UNKNOWN literals and parameters that the plan returns as text. An INSERT or a set
+    operation gives them a type of its own instead.
+    """
+
+    root: Any
+    columns: tuple[str, ...]
+    unknowns: Mapping[int, Expression] = field(default_factory=dict)
+
+    @property
+    def values(self) -> tuple[Expression, ...]:
+        """The fields of the result, or the entries of `unknowns` in their place."""
+        return tuple(self.unknowns.get(position, each) for position, each in enumerate(self.root.fields))
+
+
+@dataclass(slots=True)
+class PlanContext:
+    """The state for planning one statement: its tables, its parameters and its uncorrelated subqueries.
+
+    `plan_query` plans a nested query. `init_plans` collects the uncorrelated subqueries in evaluation order.
+    `work_tables` has one entry for each recursive query whose recursive part is being planned.
+    `shared_queries` has the init plan and the column names of each WITH query that is evaluated only once.
+    """
+
+    tables: Tables
+    param_types: Sequence[TypeInfo]
+    param_positions: Mapping[str, int]
+    plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
+    init_plans: list[plan.InitPlan] = field(default_factory=list)
+    work_tables: list[plan.WorkTable] = field(default_factory=list)
+    shared_queries: dict[ast.WithQuery, tuple[plan.InitPlan, tuple[str, ...]]] = field(default_factory=dict)
+    outer_scopes: list["OuterScope"] = field(default_factory=list)
+    extra_params: int = 0
+    environment_parameter: Parameter | None = None
+    uses_session: bool = False
+    _subquery_count: int = 0
+    _trial_count: int = 0
+
+    @contextmanager
+    def trial(self, location: int) -> Iterator[None]:
+        """Undo the effects of the binding that is done inside the context.
+
+        Raises 54001 after too many trials, because each level of nested trials doubles the work.
+        """
+        self._trial_count += 1
+        if self._trial_count > TRIALS_MAX:
+            message = f"statement has more than {TRIALS_MAX} aggregates that may belong to an outer query"
+            raise SqlError("54001", message, location)
+        saved = [(each, set(each.correlated), set(each.inherited)) for each in self.outer_scopes]
+        init_plan_count, subquery_count = len(self.init_plans), self._subquery_count
+        yield
+        del self.init_plans[init_plan_count:], self.outer_scopes[len(saved) :]
+        self._subquery_count = subquery_count
+        for scope, correlated, inherited in saved:
+            scope.inherited.intersection_update(inherited)
+            for column in scope.correlated.keys() - correlated:
+                del scope.correlated[column]
+
+    def environment(self, session: bool = False) -> Parameter:
+        """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""
+        self.uses_session |= session
+        if self.environment_parameter is None:
+            self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
+        return self.environment_parameter
+
+    def site(self, dialect: Dialect, name: str, location: int) -> Site | None:
+        """Return the context for PostgreSQL's conversions in a clause, or None in the other dialect."""
+        return Site(name, location, self.environment) if dialect is Dialect.POSTGRES else None
+
+    def new_parameter(self, field: Field, name: str) -> Parameter:
+        """Allocate an internal parameter that holds a value of `field`."""
+        self.extra_params += 1
+        return Parameter(
+            len(self.param_types) + self.extra_params - 1,
+            field.type,
+            field.nullable,
+            name,
+            field.literal,
+            field.declared,
+        )
+
+    def next_subquery_number(self) -> int:
+        """Return the next number for labelling a subquery in EXPLAIN."""
+        self._subquery_count += 1
+        return self._subquery_count
+
+
+class OuterScope:
+    """The outer columns that are visible to one subquery.
+
+    `correlated` maps the columns that it uses from the directly enclosing query to their parameters. `inherited` holds
+    the parameter positions of the columns that it uses from queries further out. `bind` binds an expression in the
+    clause that contains the subquery.
+    """
+
+    def __init__(self, context: PlanContext, scope: Scope, bind: Callable[[Any], Expression] | None = None) -> None:
+        self._context = context
+        self._scope = scope
+        self._bind = bind
+        self.correlated: dict[Field, Parameter] = {}
+        self.inherited: set[int] = set()
+        context.outer_scopes.append(self)
+
+    def aggregate(self, node: ast.Call) -> Expression:
+        """Bind an aggregate in the enclosing query, and return its value inside the subquery. Raises 42803."""
+        if self._bind is None:
+            message = f"aggregate function {node.name} cannot use the columns of an outer query here"
+            raise SqlError("42803", message, node.location, "compute it in a subquery of FROM")
+        value = self._bind(node)
+        if isinstance(self._scope, QueryScope) and (further := self._scope.outer) is not None:
+            parameters = (each for each in walk(value) if isinstance(each, Parameter))
+            self.inherited.update(each.position for each in parameters if further.is_outer_ref(each))
+        return substitute(value, lambda each: self.parameter(each) if isinstance(each, Field) else None)
+
+    def resolve(self, column: ast.Column) -> Expression | None:
+        """Resolve a column of an enclosing query to a parameter, or return None if there is no such column."""
+        expression = self._scope.try_resolve(column)
+        if isinstance(expression, Field):
+            return self.parameter(expression)
+        if isinstance(expression, Parameter):
+            self.inherited.add(expression.position)
+        return expression
+
+    def parameter(self, column: Field) -> Parameter:
+        """Return the parameter that holds a column of the directly enclosing query, and allocate it on first use."""
+        if column not in self.correlated:
+            self.correlated[column] = self._context.new_parameter(column, f"outer {column}")
+        return self.correlated[column]
+
+    def beyond(self, levels: int) -> "OuterScope | None":
+        """Return the outer columns of a WITH query that was defined `levels` subqueries further out."""
+        if not levels:
+            return self
+        further = self._scope.outer if isinstance(self._scope, QueryScope) else None
+        further = None if further is None else further.beyond(levels - 1)
+        return None if further is None else FurtherScope(self, further)
+
+    def find_table(self, table: str) -> Scope | None:
+        """Return the enclosing scope that has a table of this name, if there is one."""
+        return self._scope.find_table(table)
+
+    def is_outer_ref(self, expression: Expression) -> bool:
+        """Return whether `expression` is a reference to an outer column."""
+        return isinstance(expression, Parameter) and (
+            expression.position in self.inherited or expression in self.correlated.values()
+        )
+
+
+class FurtherScope(OuterScope):
+    """The columns of `further`, as seen from the subquery whose outer scope is `inner`."""
+
+    def __init__(self, inner: OuterScope, further: OuterScope) -> None:
+        self._inner, self._further = inner, further
+        self.correlated, self.inherited = inner.correlated, inner.inherited
+
+    def resolve(self, column: ast.Column) -> Expression | None:
+        """Resolve a column further out, which makes the subquery a correlated one."""
+        expression = self._further.resolve(column)
+        if isinstance(expression, Parameter):
+            self.inherited.add(expression.position)
+        return expression
+
+    def aggregate(self, node: ast.Call) -> Expression:
+        """Bind an aggregate further out, which makes the subquery a correlated one."""
+        value = self._further.aggregate(node)
+        parameters = (each for each in walk(value) if isinstance(each, Parameter))
+        self.inherited.update(each.position for each in parameters if self._further.is_outer_ref(each))
+        return value
+
+    def find_table(self, table: str) -> Scope | None:
+        """Return the scope further out that has a table of this name, if there is one."""
+        return self._further.find_table(table)
+
+    def beyond(self, levels: int) -> OuterScope | None:
+        """Return the outer columns of a WITH query that was defined still further out."""
+        further = self._further.beyond(levels)
+        return None if further is None else FurtherScope(self._inner, further)
+
+
+class QueryScope(Scope):
+    """The scope of a query that may be inside another."""
+
+    def __init__(self, outer: OuterScope | None) -> None:
+        super().__init__(None if outer is None else outer.resolve, ignores_case=True)
+        self.outer = outer
+
+    def find_table(self, table: str) -> Scope | None:
+        """Return the innermost scope that has a table of exactly this name, if there is one."""
+        return super().find_table(table) or (None if self.outer is None else self.outer.find_table(table))

@@ -8,7 +8,7 @@ In this module, `prefix`, `first` and `last` are encoded keys (see `ranges/base/
 """
 
 from collections.abc import Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -29,6 +29,7 @@ from argosy.ranges.base.keys import (
 )
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.state.deleted_spans import DeletedSpan, DeletedSpans
 from argosy.ranges.state.observer import WriteObserver
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
@@ -126,14 +127,17 @@ class MvccStorage:
     - `size` counts the bytes of all rows, including prefixes and suffixes, and is the same on every replica. It is an
       estimate after a split.
     - `observer` is None unless this replica leads and the range is watched. It hears of every version and intent.
+    - `deleted` is None until a scan finds many deleted keys in a row. Whoever changes the range's span, or replaces its
+      rows, resets it.
     """
 
-    __slots__ = ("observer", "size", "view")
+    __slots__ = ("deleted", "observer", "size", "view")
 
     def __init__(self, view: StateView) -> None:
         self.view = view
         self.size = 0
         self.observer: WriteObserver | None = None
+        self.deleted: DeletedSpans | None = None
 
     # -- point lookups -----------------------------------------------------------------------------------------------
 
@@ -267,13 +271,33 @@ class MvccStorage:
                 return
             first, last = (first, last_prefix) if reverse else (encoded_key_end(last_prefix), last)
 
+    def scan_undeleted(
+        self, first: bytes, last: bytes, ts: int, reverse: bool = False
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Scan like `scan_keys`, but possibly without keys whose last write is a delete at or below `ts`."""
+        if self.deleted is None:
+            return self.scan_keys(first, last, reverse)
+        return chain.from_iterable(self._scan_gaps(self.deleted.gaps(first, last, ts, reverse), reverse))
+
+    def _scan_gaps(
+        self, gaps: Iterator[tuple[bytes, bytes]], reverse: bool
+    ) -> Iterator[Iterator[tuple[bytes, bytes, bytes]]]:
+        for first, last in gaps:
+            yield self.scan_keys(first, last, reverse)
+
+    def note_deleted(self, span: DeletedSpan) -> None:
+        """Let later scans skip a span."""
+        if self.deleted is None:
+            self.deleted = DeletedSpans()
+        self.deleted.add(span)
+
     def refresh_span(
         self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int
     ) -> RefreshResult:
         """Check up to `limit` keys of [start, end) for other transactions' writes in (start_ts, read_ts]."""
         changed_key, keys_scanned = None, 0
         start_suffix = version_suffix(start_ts)
-        for prefix, suffix, row in self.scan_keys(encode_key(start), encode_key(end)):
+        for prefix, suffix, row in self.scan_undeleted(encode_key(start), encode_key(end), start_ts):
             if keys_scanned == limit:
                 return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
             keys_scanned += 1
@@ -322,6 +346,8 @@ class MvccStorage:
         row = _TOMBSTONE + txn_id if value is None else _LIVE + txn_id + value
         self.view.put(prefix, version_suffix(commit_ts), row)
         self.size += len(prefix) + len(row) + 9
+        if self.deleted is not None:
+            self.deleted.exclude(prefix, encoded_key_end(prefix))
         if self.observer is not None:
             self.observer.on_version(prefix, commit_ts, txn_id, value)
 
@@ -333,6 +359,9 @@ class MvccStorage:
         suffix = version_suffix(commit_ts)
         self.view.put_many(prefixes, suffix, rows)
         self.size += sum(map(len, prefixes)) + sum(map(len, rows)) + len(suffix) * len(rows)
+        if self.deleted is not None:
+            for prefix in prefixes:
+                self.deleted.exclude(prefix, encoded_key_end(prefix))
         observer = self.observer
         if observer is not None:
             for prefix, (_, value) in zip(prefixes, writes, strict=True):
@@ -340,7 +369,10 @@ class MvccStorage:
 
     def put_intent(self, intent: Intent, value: bytes | None) -> None:
         """Write an intent. A value of None stands for a deletion."""
-        self._put(encode_key(intent.key), INTENT_SUFFIX, _encode_intent(intent, value))
+        prefix = encode_key(intent.key)
+        self._put(prefix, INTENT_SUFFIX, _encode_intent(intent, value))
+        if self.deleted is not None:
+            self.deleted.exclude(prefix, encoded_key_end(prefix))
         if self.observer is not None:
             self.observer.on_intent(intent.key, intent.commit_ts, intent.txn_id)
 

@@ -4,9 +4,10 @@ from dataclasses import dataclass
 
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
-from argosy.ranges.base.keys import ESCAPED_ZERO, decode_key, encode_key, version_suffix
+from argosy.ranges.base.keys import ESCAPED_ZERO, decode_key, encode_key, encoded_key_end, version_suffix
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import VERSION_VALUE, decode_intent
+from argosy.ranges.state.deleted_spans import RUN_KEYS_MIN, DeletedSpan
+from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import ReadResponse
 
@@ -59,31 +60,57 @@ class ScanResult:
 def scan_span(
     machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, reverse: bool
 ) -> ScanResult:
-    """Scan a span at `read_ts` until it ends, a reply limit is reached, or an intent blocks it (rules R3, R4)."""
+    """Scan a span at `read_ts` until it ends, a reply limit is reached, or an intent blocks it (rules R3, R4).
+
+    Long runs of deleted keys are remembered, so that later scans skip them.
+    """
     rows_left = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
     bytes_left = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
-    rows: list[tuple[bytes, bytes]] = []
-    mvcc, read_suffix, key, keys_scanned = machine.mvcc, version_suffix(read_ts), b"", 0
-    for prefix, suffix, row in mvcc.scan_keys(encode_key(first), encode_key(last), reverse):
+    result, mvcc, read_suffix = ScanResult([]), machine.mvcc, version_suffix(read_ts)
+    rows, key, keys_scanned = result.rows, b"", 0
+    run: list[bytes] = []  # the prefixes of the deleted keys since `run_start`
+    run_start = last if reverse else first
+    for prefix, suffix, row in mvcc.scan_undeleted(encode_key(first), encode_key(last), read_ts, reverse):
         keys_scanned += 1
         if not rows_left or bytes_left <= 0 or keys_scanned > SCAN_KEYS_VISITED_MAX:
-            return ScanResult(rows, None, key if reverse else decode_key(prefix), keys_scanned)
-        key = prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined because every row passes here
+            result.resume_key = key if reverse else decode_key(prefix)
+            break
+        previous, key = key, prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined for every row
         # Versions sort after all other rows, so this holds if the key's first row is the visible version.
         if suffix >= read_suffix:
-            if row[0]:
-                continue
-            value = row[VERSION_VALUE]
+            value = None if row[0] else row[VERSION_VALUE]
         else:
-            intent, visible = mvcc.get(prefix, read_ts)
+            intent, value = mvcc.get(prefix, read_ts)
             if intent is not None:
                 # The timestamp cache must cover the intent's key, so that a newer intent cannot take its place (R2
                 # before R3).
-                return ScanResult(rows, decode_intent(key, intent), key if reverse else key + b"\x00", keys_scanned)
-            if visible is None:
-                continue
-            value = visible
-        rows.append((key, value))
-        rows_left -= 1
-        bytes_left -= len(key) + len(value)
-    return ScanResult(rows, None, None, keys_scanned or 1)
+                result.intent, result.resume_key = decode_intent(key, intent), key if reverse else key + b"\x00"
+                break
+        if value is not None:
+            rows.append((key, value))
+            rows_left -= 1
+            bytes_left -= len(key) + len(value)
+        elif suffix >= read_suffix or _has_no_later_write(mvcc, prefix, read_ts):
+            if previous and not run:
+                run_start = previous if reverse else previous + b"\x00"
+            run.append(prefix)
+            continue
+        if run:
+            _end_run(mvcc, run, run_start, read_ts, reverse)
+    if run:
+        _end_run(mvcc, run, run_start, read_ts, reverse)
+    result.keys_scanned = keys_scanned or 1
+    return result
+
+
+def _has_no_later_write(mvcc: MvccStorage, prefix: bytes, read_ts: int) -> bool:
+    intent, latest_ts = mvcc.intent_and_latest(prefix)
+    return intent is None and latest_ts <= read_ts
+
+
+def _end_run(mvcc: MvccStorage, run: list[bytes], start: bytes, read_ts: int, reverse: bool) -> None:
+    """Remember a run of deleted keys if it is long enough, and clear it. `start` is its bound in scan order."""
+    if len(run) >= RUN_KEYS_MIN:
+        first, last = (run[-1], encode_key(start)) if reverse else (encode_key(start), encoded_key_end(run[-1]))
+        mvcc.note_deleted(DeletedSpan(first, last, read_ts, len(run)))
+    run.clear()

@@ -1,7 +1,8 @@
 """A forward scan that returns only values, for computations that need no keys (rules R3 and R4).
 
 Most rows of a large span are on disk, and are read in bulk. The general scan takes over where that is not possible: at
-an intent, at a key with very many rows, and among the keys that have rows in a memtable.
+an intent, at a key with very many rows, and among the keys that have rows in a memtable. It also takes over in a run of
+deleted keys, which it can skip.
 """
 
 from dataclasses import dataclass
@@ -46,7 +47,7 @@ def scan_values(
     view = machine.mvcc.view
     if limit >= BULK_ROWS_MIN and isinstance(view, StateReader):
         result = _scan_stored(view, encode_key(first), encode_key(last), read_ts, limit, bytes_max, extract)
-        if result is not None:
+        if result is not None and (result.values or result.resume_key is None):
             return result
     page = scan_span(machine, first, last, read_ts, limit, bytes_max, False)
     return ValueScan([value for _, value in page.rows], page.intent, page.resume_key, page.keys_scanned)

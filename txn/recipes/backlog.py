@@ -1,7 +1,6 @@
 """A client's copy of the front of a queue, from which its consumers choose items (rule D5).
 
-A scan of the front has to step over every item that was consumed within the retention period. The copy makes one scan
-serve many items. It is only a hint, because a consumer checks its choice in a transaction.
+The copy makes one scan serve many items. It is only a hint, because a consumer checks its choice in a transaction.
 """
 
 from collections.abc import Callable

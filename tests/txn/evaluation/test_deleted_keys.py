@@ -1,0 +1,97 @@
+"""Scans skip the deleted keys that earlier scans have found, and still see exactly their snapshot."""
+
+from random import Random
+
+import pytest
+
+import argosy
+from argosy.ranges.base.keys import USER_SPACE, encode_key
+from argosy.ranges.base.messages import Intent
+from argosy.ranges.state import deleted_spans
+from argosy.ranges.state.mvcc import MvccStorage
+from argosy.txn.evaluation import read
+from argosy.txn.evaluation.values import scan_values
+from argosy.txn.requests.read import ScanRequest
+from tests.ranges.support.fakes import standalone_range
+
+FIRST, LAST, TXN = USER_SPACE, USER_SPACE + b"z", b"t" * 16
+
+
+def key(number):
+    return USER_SPACE + b"%05d" % number
+
+
+def scan(machine, read_ts, reverse=False, limit=0, first=FIRST, last=LAST):
+    return read.scan_span(machine, first, last, read_ts, limit, 0, reverse)
+
+
+def write_at_random(rng, mvcc, ts):
+    chosen = key(rng.randrange(40))
+    if mvcc.resolve_intent(chosen, TXN, rng.choice((0, ts))):
+        return
+    value = rng.choice((b"v", None, None, None, None))
+    match rng.randrange(8):
+        case 0:
+            mvcc.put_intent(Intent(chosen, TXN, ts, ts, ts, chosen, (), True), value)
+        case 1:
+            mvcc.put_rollback_record(chosen, TXN, ts)
+        case 2 | 3:
+            mvcc.put_versions([(chosen, value)], ts, TXN)
+        case _:
+            mvcc.put_version(encode_key(chosen), ts, TXN, value)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_scans_and_refreshes_agree_with_those_that_skip_nothing(monkeypatch, seed):
+    for module in (read, deleted_spans):
+        monkeypatch.setattr(module, "RUN_KEYS_MIN", 1)
+    monkeypatch.setattr(deleted_spans, "ADJACENT_SPANS_MAX", 2)
+    monkeypatch.setattr(deleted_spans, "SPANS_MAX", 3 + seed)
+    rng, machine, plain, skipped = Random(seed), standalone_range(FIRST, LAST), standalone_range(FIRST, LAST), 0
+    plain.mvcc.view = machine.mvcc.view
+    for ts in range(1, 600):
+        write_at_random(rng, machine.mvcc, ts)
+        first, last = sorted(map(key, rng.sample(range(41), 2)))
+        read_ts, reverse, limit = max(1, ts - rng.choice((0, 0, 3, 50))), rng.random() < 0.5, rng.choice((0, 1, 3))
+        plain.mvcc.deleted = None
+        refreshes = [each.mvcc.refresh_span(first, last, read_ts, ts, b"", 99)[:3] for each in (machine, plain)]
+        actual, expected = (scan(each, read_ts, reverse, limit, first, last) for each in (machine, plain))
+        assert (actual.rows, actual.intent, refreshes[0]) == (expected.rows, expected.intent, refreshes[1])
+        skipped += actual.keys_scanned < expected.keys_scanned
+    assert skipped > 100
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_head_of_a_queue_costs_the_same_however_many_items_were_consumed(reverse):
+    machine, keys = standalone_range(FIRST, LAST), sorted(map(key, range(900)), reverse=reverse)
+    machine.mvcc.put_versions([(each, b"v") for each in keys], 1, TXN)
+    for ts, head in enumerate(keys, 2):
+        page = scan(machine, ts - 1, reverse, 1)
+        assert page.rows == [(head, b"v")] and page.keys_scanned <= read.RUN_KEYS_MIN + 2
+        machine.mvcc.put_version(encode_key(head), ts, TXN, None)
+    older_ts = len(keys) - 40  # A transaction that is a little behind steps only over the latest deletes.
+    assert scan(machine, older_ts, reverse, 1).keys_scanned <= read.RUN_KEYS_MIN + 2
+    assert machine.mvcc.refresh_span(FIRST, LAST, older_ts, len(keys), TXN, 9_999).keys_scanned <= 60
+
+
+def test_restored_rows_are_not_skipped():
+    machine = standalone_range(FIRST, LAST)
+    machine.mvcc.put_versions([(key(number), None) for number in range(50)], 1, TXN)
+    assert scan(machine, 2).rows == []
+    MvccStorage(machine.mvcc.view).put_version(encode_key(key(7)), 3, TXN, b"from a snapshot")
+    machine.restore(machine.encode_state())
+    assert scan(machine, 3).rows == [(key(7), b"from a snapshot")]
+
+
+def test_bulk_scan_of_stored_rows_skips_deleted_keys(tmp_path, monkeypatch):
+    with argosy.open(tmp_path / "node") as database:
+        for change in (lambda tx, name: tx.put(name, b"v"), lambda tx, name: tx.delete(name)):
+            database.run(lambda tx, change=change: [change(tx, b"%05d" % number) for number in range(1_000)])
+        database[b"head"] = b"last"
+    seen, serve = [], ScanRequest.read
+    monkeypatch.setattr(ScanRequest, "read", lambda *args: seen.append(args[1:3]) or serve(*args))
+    with argosy.open(tmp_path / "node") as database:
+        assert list(database.scan()) == [(b"head", b"last")]
+        machine, _ = seen[-1]
+        page = scan_values(machine, FIRST, LAST, 1 << 62, 100, 1 << 20, True)
+        assert (page.values, page.keys_scanned) == ([b"last"], 1)

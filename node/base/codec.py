@@ -23,7 +23,7 @@ from typing import Annotated, Any, ClassVar, Literal, Self, Union, get_args, get
 import cbor2
 import msgspec
 
-from argosy.node.base.errors import Malformed, UnknownMessage
+from argosy.node.base.errors import InvalidMessage, Malformed, UnknownMessage
 from argosy.node.base.permissions import KeyAccess, Permission
 
 DEPTH_MAX = 12
@@ -132,7 +132,7 @@ def decode(body: bytes | memoryview, is_reply: bool = False) -> Any:
     try:
         message.check()
     except ValueError as error:
-        raise Malformed(f"invalid {type(message).__name__} message: {error}") from error
+        raise InvalidMessage(f"invalid {type(message).__name__} message: {error}") from error
     return message
 
 

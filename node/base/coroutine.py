@@ -167,7 +167,8 @@ _SUSPENDED: Any = object()  # The result of an instruction that completes later.
 class CoroutineRunner:
     """The scheduler of coroutines.
 
-    `send(request_id, instruction)` transmits a Send, and must not deliver the reply before it returns.
+    `send(request_id, instruction)` transmits a Send, and must not deliver the reply before it returns. If it
+    raises, as for a message that cannot be encoded, the exception is raised in the coroutine that yielded the Send.
     `answer_locally(instruction)` returns the reply to a Send that needs no transmission, or None.
 
     1. Each wait has a unique id, and is completed once, by its reply or its timer.
@@ -352,8 +353,7 @@ class CoroutineRunner:
             error = None
             if type(instruction) is Send:
                 value = self._answer_locally(instruction) if remaining > 0 else None
-                if value is None:
-                    self._send_request(coroutine, done, instruction)
+                if value is None and (error := self._send_request(coroutine, done, instruction)) is None:
                     return
                 continue
             if type(instruction) is Sleep:
@@ -380,7 +380,8 @@ class CoroutineRunner:
         failed.error = AssertionError(f"coroutine yielded {instruction!r}, which is not an instruction")
         return failed
 
-    def _send_request(self, waiter: Any, continuation: Any, instruction: Send) -> None:
+    def _send_request(self, waiter: Any, continuation: Any, instruction: Send) -> Exception | None:
+        """Send a request and start the wait for its reply. Returns the error if it could not be sent."""
         seconds = instruction.timeout
         request_id = self._start_timer(seconds)
         self._waiting[request_id] = (
@@ -390,7 +391,12 @@ class CoroutineRunner:
             seconds,
             self.now + seconds + BUSY_SECONDS_MAX,
         )
-        self._send(request_id, instruction)
+        try:
+            self._send(request_id, instruction)
+        except Exception as error:
+            del self._waiting[request_id]
+            return error
+        return None
 
     def _start_timer(self, seconds: float) -> int:
         """Start the timer of a new wait, and return the wait's id."""
@@ -415,8 +421,8 @@ class CoroutineRunner:
                 self.start(part, partial(self._on_part_done, gather, index))
             elif (reply := self._answer_locally(part)) is not None:
                 self._on_part_done(gather, index, reply, None)
-            else:
-                self._send_request(gather, index, part)
+            elif (error := self._send_request(gather, index, part)) is not None:
+                self._on_part_done(gather, index, None, error)
         gather.suspended = gather.remaining > 0
         # Returning instead of resuming keeps the stack flat when many Gathers in a row finish at once.
         return _SUSPENDED if gather.suspended else gather

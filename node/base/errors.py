@@ -93,6 +93,10 @@ class Malformed(NodeError):
     """Bytes from the network or a file do not have the expected format. They had no effect."""
 
 
+class InvalidMessage(Malformed):
+    """A message of a known class whose fields violate its constraints."""
+
+
 class UnknownMessage(Malformed):
     """A message of a later release: its tag is unknown, or it sets a field that is. `problem` says which."""
 

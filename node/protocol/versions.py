@@ -8,9 +8,9 @@ from collections.abc import Callable
 from typing import Any, ClassVar, Final, NamedTuple
 
 from argosy.node.base.codec import Dispatchable, Message, decode
-from argosy.node.base.errors import ClusterTooOld, UnknownMessage
+from argosy.node.base.errors import ClusterTooOld, InvalidMessage, UnknownMessage
 from argosy.node.base.permissions import Permission
-from argosy.node.protocol.messages import Busy
+from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.tags import Tag
 
 FIRST_VERSION: Final = 1
@@ -62,29 +62,31 @@ class Unsupported(Message, frozen=True, tag=Tag.UNSUPPORTED):
         return ClusterTooOld(self.reason)
 
 
-class UnknownRequest(Dispatchable):
-    """The stand-in for a request of a later release. It is dispatched like any other, and the gate refuses it."""
+class UnservableRequest(Dispatchable):
+    """The stand-in for a request that is invalid, or from a later release.
+
+    It is dispatched like any other, and the gate refuses it. The connection stays open for its other requests.
+    """
 
     permission: ClassVar[Permission] = "user"
     since: ClassVar[int] = VERSION_MAX + 1
 
-    def __init__(self, problem: str) -> None:
-        self.problem = problem
-
-    def refusal(self) -> Unsupported:
-        """Return the reply."""
-        return Unsupported(
-            f"a node runs an older release of Argosy than this client, and does not know its request ({self.problem}); "
-            "upgrade all nodes, and run `argosy upgrade finalize`"
-        )
+    def __init__(self, refusal: Unsupported | Refused) -> None:
+        self.refusal = refusal
 
 
 def decode_request(body: bytes) -> Any:
-    """Decode an untrusted request, or return an `UnknownRequest`. Raises `Malformed`."""
+    """Decode an untrusted request, or return an `UnservableRequest`. Raises `Malformed` if it is not a message."""
     try:
         return decode(body)
+    except InvalidMessage as error:
+        return UnservableRequest(Refused(str(error)))
     except UnknownMessage as error:
-        return UnknownRequest(error.problem)
+        reason = (
+            "a node runs an older release of Argosy than this client, and does not know its request "
+            f"({error.problem}); upgrade all nodes, and run `argosy upgrade finalize`"
+        )
+        return UnservableRequest(Unsupported(reason))
 
 
 class VersionGate:
@@ -119,7 +121,7 @@ class VersionGate:
         self.version, self.promised = version, promised
         return True
 
-    def refusal(self, message: Dispatchable) -> Unsupported | Busy | None:
+    def refusal(self, message: Dispatchable) -> Unsupported | Refused | Busy | None:
         """Return the reply to a request that the cluster version does not allow, or None.
 
         The sender is told to retry if the cluster may have reached the version without this node knowing it yet.
@@ -127,8 +129,8 @@ class VersionGate:
         needed = message.since
         if needed <= self.version:
             return None
-        if isinstance(message, UnknownRequest):
-            return message.refusal()
+        if isinstance(message, UnservableRequest):
+            return message.refusal
         needs = f"{type(message).__name__} needs cluster version {needed}"
         if needed <= self.promised or not self._is_informed:
             return Busy(f"{needs}, which the cluster has not confirmed yet; see `argosy upgrade status`")

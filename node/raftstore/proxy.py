@@ -17,7 +17,7 @@ from argosy.node.protocol.messages import NotLeader, Refused
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import UnknownRequest, decode_request
+from argosy.node.protocol.versions import UnservableRequest, decode_request
 
 RequestRow = tuple[int, int, int, bytes]  # The request id, group id, range version and body.
 
@@ -52,8 +52,8 @@ def serve_proxy_request(request: Request, is_reachable: Callable[[int], bool]) -
         inner = decode_request(message.body)
     except Malformed:
         inner = message
-    if type(inner) is UnknownRequest:
-        return inner.refusal()
+    if type(inner) is UnservableRequest:
+        return inner.refusal
     if type(inner) is ProxyRequest:
         return Refused("the proxied request is malformed or is itself a proxy request")
     return (yield Send(message.node, message.group_id, message.range_version, inner, REQUEST_TIMEOUT_SECONDS))

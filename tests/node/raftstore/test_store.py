@@ -431,6 +431,15 @@ def test_malformed_frame_closes_connection_without_effect():
     assert node.step(Frame(7, FrameKind.RAFT, ())).disconnects == [7], "a client may not send Raft messages"
 
 
+def test_invalid_request_is_refused_and_its_connection_stays_open():
+    from argosy.txn.requests.read import ReadRequest
+
+    node = Node()
+    effects = node.step(Frame(7, FrameKind.REQUESTS, ((1, GROUP, 1, encode(ReadRequest((), 1))),)))
+    assert not effects.disconnects
+    assert sent_replies(effects)[0].reason.startswith("invalid ReadRequest message: a read needs 1 to")
+
+
 def encode_read() -> bytes:
     from argosy.txn.requests.read import ReadRequest
 

@@ -214,6 +214,23 @@ def test_timed_out_request_returns_none():
     assert harness.outcomes == [(None,)]
 
 
+def test_request_that_cannot_be_encoded_fails_only_its_own_task():
+    harness = ClientHarness()
+    harness.connect(1, 11)
+    unencodable = READ.replace(read_ts=1 << 64)
+
+    def direct_part():
+        return (yield Gather((Send(1, 4, 2, unencodable, 5.0),)))
+
+    harness.send(1, message=unencodable)
+    harness.client.start_task(direct_part(), lambda result, error: harness.outcomes.append(error))
+    harness.send(1)
+    ((_, _, (row,)),) = harness.step().sends
+    harness.step(reply(11, (row[0], Done())))
+    assert list(map(type, harness.outcomes[:2])) == [OverflowError, OverflowError]
+    assert harness.outcomes[2:] == [(Done(),)] and not len(harness.client.coroutines)
+
+
 def test_malformed_or_unexpected_frame_closes_the_connection():
     for payload in (((1, b"\xff"),), ((1, b""),)):
         harness = ClientHarness()

@@ -23,6 +23,7 @@ BatchFunction = Callable[[Rows, Sequence[Any]], Any]
 
 COMPARISON_OPS = {"=": ast.Eq, "<>": ast.NotEq, "<": ast.Lt, "<=": ast.LtE, ">": ast.Gt, ">=": ast.GtE}
 LITERAL_TYPES = (int, float, str, bytes, bool, type(None))
+GENERATED_FILE = "<plan>"  # the file name of generated code
 ROWS_VAR, ROW_VAR, PARAMS_VAR = "rows", "row", "given"
 
 
@@ -274,7 +275,7 @@ class CodeGenerator:
             decorator_list=[],
         )
         module = ast.fix_missing_locations(ast.Module([definition], []))
-        exec(compile(module, "<plan>", "exec"), self.namespace)
+        exec(compile(module, GENERATED_FILE, "exec"), self.namespace)
         function: Callable[..., Any] = self.namespace["run"]
         return function
 

@@ -47,6 +47,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
     "regex": ("sql_lite_frontend/functions/postgres/patterns.py",),
+    "greenlet": ("argosy/gateway/postgres/preemption.py",),
     "sqlglot": (
         "sql_lite_frontend/parser/parser.py",
         "sql_lite_frontend/parser/conversion.py",
@@ -121,11 +122,12 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/base/interrupts.py",
         "argosy/testing/sim/real_state_store.py",
         "argosy/gateway/process/child.py",
+        "argosy/gateway/postgres/preemption.py",
         SHELL,
         *COMMAND_LINE,
     ),
     # time and randomness
-    "time": ("node/base/clock.py", "bench/*"),
+    "time": ("node/base/clock.py", "argosy/gateway/postgres/housekeeping.py", "bench/*"),
     "datetime": (
         "argosy/api/backup_methods.py",
         "argosy/backup/*",

@@ -18,6 +18,7 @@ from argosy.gateway.base.log import origin_of
 from argosy.gateway.postgres.backend import Backend
 from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.login import Client
+from argosy.gateway.postgres.preemption import Preemption
 from argosy.gateway.postgres.threads import Threads, set_signal
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
@@ -40,6 +41,7 @@ class Shared:
     logins: Logins
     input_bytes: int = 0
     threads: Threads = field(init=False)
+    preemption: Preemption = field(default_factory=Preemption)
 
     def __post_init__(self) -> None:
         self.threads = Threads(self.gateway.runner)
@@ -197,7 +199,7 @@ class Connection:
 
     def _work(self) -> Coro[None]:
         try:
-            yield from self._backend.process()
+            yield from self._shared.preemption.wrap(self._backend.process())
             self._start_idle_timer()
         except Exception as error:
             self.fail(error)

@@ -46,7 +46,7 @@ PROTOCOLS = {
         "--pg-listen",
         "argosy.gateway.postgres.server",
         "postgres",
-        ("pgparse", "regex", "sqlglot"),
+        ("greenlet", "pgparse", "regex", "sqlglot"),
         requires_tls=True,
         process="sql",
     ),

@@ -24,7 +24,7 @@ from argosy.sql.functions.postgres.greediness import (
 from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.signature import check_length
 
-MATCH_SECONDS_MAX = 1.0
+MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, including that of others while the match is suspended
 PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
 REPEAT_MAX = 255
 
@@ -93,7 +93,7 @@ def _compile(pattern: str, letters: str, longest: bool) -> Any:
 
 
 def _too_slow() -> SqlError:
-    message = f"regular expression took more than {MATCH_SECONDS_MAX:g} second for one value"
+    message = f"regular expression took more than {MATCH_SECONDS_MAX:g} seconds for one value"
     return SqlError("54000", message, hint="avoid repetitions inside repetitions, such as (a+)+")
 
 

@@ -1,0 +1,118 @@
+"""Pauses inside the evaluation of SQL expressions, which cannot pause by themselves.
+
+A statement pauses between slices of rows. That does not help if one call is slow, as a regular expression can be, or if
+an operator evaluates a whole batch at once. Each step of a connection therefore runs in a greenlet. A timer's signal
+handler suspends the greenlet if the step has run for a whole tick, and the step continues after the other connections
+have had a turn. Both libraries for regular expressions run signal handlers during a match.
+
+A step is suspended only inside a compiled expression or a built-in function, and never during an import. That code
+changes nothing that statements share, so other statements cannot tell this pause from any other.
+"""
+
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import FrameType
+from typing import Final
+
+from greenlet import getcurrent, greenlet
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.sql.expression.compiler import GENERATED_FILE
+
+TICK_SECONDS: Final = 0.01  # of CPU time, so an idle process gets no signals
+_FUNCTIONS: Final = "argosy.sql.functions."
+_PURE_PACKAGES: Final = ("argosy.sql.base.", "argosy.sql.expression.", "re.", "regex.", "json.")
+_SUSPENDED: Final = Sleep(0.0)
+_FINISHED: Final = object()
+_Step = tuple[Coro[None], object, BaseException | None]  # a coroutine, and the value or the error to resume it with
+
+
+def _run_steps(step: _Step | None) -> None:
+    """Run steps for the parent greenlet, and return their outcomes. A new greenlet for each would be slow."""
+    parent = getcurrent().parent
+    assert parent is not None, "a greenlet runs this function"
+    while step is not None:
+        outcome = [_run_step(*step)]
+        step = None  # An idle greenlet must not keep a statement's memory.
+        step = parent.switch(outcome.pop())
+
+
+def _run_step(coroutine: Coro[None], value: object, error: BaseException | None) -> object:
+    try:
+        return coroutine.send(value) if error is None else coroutine.throw(error)
+    except StopIteration:
+        return _FINISHED
+    except (Exception, GeneratorExit) as raised:
+        return raised
+
+
+def _is_evaluating(frame: FrameType | None) -> bool:
+    """Return whether a stack is in an expression or a function, or in pure code that one has called."""
+    is_inside = False
+    while frame is not None:
+        module = f"{frame.f_globals.get('__name__')}."
+        is_inside = is_inside or frame.f_code.co_filename == GENERATED_FILE or module.startswith(_FUNCTIONS)
+        if module.startswith("importlib.") or not (is_inside or module.startswith(_PURE_PACKAGES)):
+            return False
+        frame = frame.f_back
+    return is_inside
+
+
+class Preemption:
+    """The greenlets and the timer of the main thread. Without `timer`, nothing is ever suspended."""
+
+    def __init__(self) -> None:
+        self._idle: list[greenlet] = []
+        self._running: greenlet | None = None
+        self._has_ticked = False  # since the running step began
+
+    @contextmanager
+    def timer(self) -> Iterator[None]:
+        """Run the timer within the context."""
+        previous = signal.signal(signal.SIGVTALRM, self._on_tick)
+        signal.siginterrupt(signal.SIGVTALRM, False)
+        signal.setitimer(signal.ITIMER_VIRTUAL, TICK_SECONDS, TICK_SECONDS)
+        try:
+            yield
+        finally:
+            signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+            signal.signal(signal.SIGVTALRM, previous)
+
+    def _on_tick(self, _signal: int, frame: FrameType | None) -> None:
+        running = self._running
+        if running is getcurrent() and running.parent is not None:
+            if self._has_ticked and _is_evaluating(frame):
+                running.parent.switch(_SUSPENDED)
+            else:
+                self._has_ticked = True
+
+    def wrap(self, coroutine: Coro[None]) -> Coro[None]:
+        """Run a coroutine, and yield an extra Sleep whenever it is suspended. Closing the result closes it too."""
+        carrier: greenlet | None = None  # It is set while a step is suspended.
+        value: object = None
+        error: BaseException | None = None
+        try:
+            while True:
+                carrier = self._running = carrier or (self._idle.pop() if self._idle else greenlet(_run_steps))
+                self._has_ticked = False
+                outcome = carrier.switch((coroutine, value, error))
+                if outcome is not _SUSPENDED:
+                    self._idle.append(carrier)
+                    carrier = None
+                self._running = value = error = None
+                if outcome is _FINISHED:
+                    return
+                if isinstance(outcome, Exception):
+                    raise outcome
+                try:
+                    value = yield outcome
+                except Exception as thrown:
+                    error = thrown
+        finally:
+            if carrier is not None:
+                outcome = carrier.throw(GeneratorExit)  # It unwinds the step as closing the coroutine would.
+                self._idle.append(carrier)
+                if isinstance(outcome, Exception):
+                    raise outcome
+            coroutine.close()

@@ -1,0 +1,40 @@
+"""A statement that is busy inside one expression lets other connections run, and can be cancelled."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+
+ENDLESS = "(repeat('a', 60) || 'b' || g) ~ '^(a|aa)+$'"
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        f"SELECT {ENDLESS} FROM generate_series(1, 1) g",
+        f"SELECT count(*) FROM generate_series(1, 2) g LEFT JOIN generate_series(1, 2) h ON h > 5 OR {ENDLESS}",
+        f"SELECT count(*) FILTER (WHERE {ENDLESS}) FROM generate_series(1, 2) g",
+        "SELECT regexp_replace(repeat('a', 60) || 'b', '^(a|aa)+$', '')",
+        "SELECT * FROM regexp_matches(repeat('a', 60) || 'b', '^(a|aa)+$', 'g')",
+    ],
+    ids=["projection", "join", "aggregate", "constant", "set"],
+)
+def test_timeout_and_other_connections_work_during_an_endless_match(server, connection, query):
+    with server.connect(options="-c statement_timeout=300") as slow, ThreadPoolExecutor(1) as pool:
+        outcome = pool.submit(slow.execute, query)
+        while not outcome.done():
+            assert connection.execute("SELECT 'abc' ~ '^(a|aa)+'").fetchone() == (True,)
+        assert isinstance(outcome.exception(), psycopg.errors.QueryCanceled)
+        assert slow.execute("SELECT 1").fetchone() == (1,)
+
+
+def test_suspended_statements_give_their_own_results(server):
+    text = "repeat('a', 22) || CASE WHEN g %% %s = 0 THEN '' ELSE 'b' END"
+    query = f"SELECT sum(g) FROM generate_series(1, 12) g WHERE ({text}) ~ '^(a|aa)+$'"
+
+    def run(step):
+        with server.connect() as connection:
+            return connection.execute(query, [step]).fetchone()[0]
+
+    with ThreadPoolExecutor(3) as pool:
+        assert list(pool.map(run, (2, 3, 4))) == [42, 30, 24]

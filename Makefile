@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo test stress soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -15,6 +15,7 @@ help:
 	@echo "make test           Run all tests, with warnings as errors. TESTS=path runs a subset."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
+	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (15 minutes)."
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
 	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
@@ -49,6 +50,10 @@ test-sqlalchemy: $(READY)
 test-postgres: $(READY)
 	$(BIN)/python -m tests.postgres_differential $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
+
+# This needs them too. ONLY= names the start of the cases to run, and ROWS= replaces the million.
+stress: $(READY)
+	$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)')
 
 MINUTES ?= 10
 soak: $(READY)

@@ -29,12 +29,15 @@ class PostgresServer:
 
 
 @contextmanager
-def running_server(directory):
+def running_server(directory, **process_options):
     log = directory / "node.log"
     command = [sys.executable, "-m", "argosy", "start", "--log-json", f"--data={directory / 'data'}"]
     with log.open("wb") as output:
         process = subprocess.Popen(
-            [*command, "--listen=127.0.0.1:0", "--pg-listen=127.0.0.1:0"], stdout=output, stderr=output
+            [*command, "--listen=127.0.0.1:0", "--pg-listen=127.0.0.1:0"],
+            stdout=output,
+            stderr=output,
+            **process_options,
         )
 
     def started():

@@ -23,7 +23,7 @@ The life of a statement
    names, so no user text is ever compiled. The result is cached by text and parameter types under the catalog version.
    It holds no time and no randomness: `now()` and `random()` read an `Environment` that each execution passes.
 6. Execute. Operators pull batches of rows from their inputs, and the result streams from the statement's snapshot. An
-   operator that holds more than `OPERATOR_MEMORY_MAX` continues in temporary files, which the host supplies. A scan
+   operator that has used up its share of the memory continues in temporary files, which the host supplies. A scan
    sends its filter, its columns and partial aggregates to the ranges where it can (docs/internals/pushdown.md).
 
 A write buffers its changes and passes them to the transaction only when all of them are known and checked. A failed

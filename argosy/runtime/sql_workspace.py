@@ -1,24 +1,51 @@
-"""The temporary files and memory limit of a SQL engine in a real process."""
+"""The temporary files and memory limits of a SQL engine in a real process."""
 
 import os
+import resource
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
 from typing import IO
 
-from argosy.sql.base.limits import SPILL_BYTES_MAX
+from argosy.sql.base.limits import OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX
+from argosy.sql.base.memory import MemoryPool
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.txn.protocol.errors import BadInput
+
+MEMORY_SHARE = 0.25  # of what the process may use; the estimates leave out Python itself, caches and buffers
+CGROUPS = Path("/sys/fs/cgroup")
 
 
 def system_workspace() -> Workspace:
     """Return a workspace that spills to the temporary directory, with the limits that the environment sets.
 
-    Raises BadInput if a limit is not a number.
+    All workspaces of the process share one budget. Raises BadInput if a limit is not a number.
     """
-    disk_limit = _mebibytes("ARGOSY_SQL_TEMP_MB", 0)
+    disk_limit, operator_limit = _mebibytes("ARGOSY_SQL_TEMP_MB", 0), _mebibytes("ARGOSY_SQL_MEMORY_MB", 1)
+    default_total = max(min(TOTAL_MEMORY_MAX, int(_available_memory() * MEMORY_SHARE)), 4 * (operator_limit or 0))
     return Workspace(
         _open_temporary_file,
-        _mebibytes("ARGOSY_SQL_MEMORY_MB", 1),
+        operator_limit or OPERATOR_MEMORY_MAX,
         SPILL_BYTES_MAX if disk_limit is None else disk_limit,
+        _process_pool(_mebibytes("ARGOSY_SQL_TOTAL_MEMORY_MB", 1) or default_total),
     )
+
+
+_process_pool = cache(MemoryPool)
+
+
+def _available_memory() -> int:
+    """Return the lowest of the machine's memory, the process's resource limits, and those of its control groups."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    limits += [resource.getrlimit(each)[0] for each in (resource.RLIMIT_DATA, resource.RLIMIT_AS)]
+    files = [CGROUPS / "memory/memory.limit_in_bytes", CGROUPS / "memory.max"]
+    with suppress(OSError):
+        group = Path(Path("/proc/self/cgroup").read_text().rpartition("0::/")[2].strip())
+        files += [CGROUPS / each / "memory.max" for each in (group, *group.parents)]
+    for file in files:
+        with suppress(OSError, ValueError):  # A group without a limit has the text "max".
+            limits.append(int(file.read_text()))
+    return min(each for each in limits if each > 0)
 
 
 def _mebibytes(name: str, least: int) -> int | None:

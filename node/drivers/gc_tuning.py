@@ -87,8 +87,13 @@ class MallocTuner:
             _set_thresholds(BULK_MMAP_THRESHOLD_BYTES, BULK_TRIM_THRESHOLD_BYTES)
         else:
             _reset_thresholds()
-            with suppress(AttributeError, OSError):  # The C library may not be glibc.
-                ctypes.CDLL(None).malloc_trim(0)
+            trim_heap()
+
+
+def trim_heap() -> None:
+    """Return malloc's free pages to the system."""
+    with suppress(AttributeError, OSError):  # The C library may not be glibc.
+        ctypes.CDLL(None).malloc_trim(0)
 
 
 def _reset_thresholds() -> None:

@@ -1,8 +1,8 @@
 """A replica's memory of the spans in which scans have found only deleted keys.
 
 A tombstone stays for the whole retention period, so every read of the head of a queue would otherwise step over all
-items that were consumed in that time. The spans are a cache: they are neither stored nor replicated, and the result of a
-request must not depend on them. All keys here are encoded.
+items that were consumed in that time. The spans are a cache: they are neither stored nor replicated, and the result of
+a request must not depend on them. All keys here are encoded.
 """
 
 from bisect import bisect_left, bisect_right

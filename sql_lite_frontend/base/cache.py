@@ -1,32 +1,52 @@
 """A bounded cache for objects that are derived from the text of a statement."""
 
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from typing import Any
 
-from argosy.sql.base.limits import LONG_STATEMENT_CHARS, LONG_STATEMENTS_CACHED
+from argosy.sql.base.limits import CACHES_BYTES_MAX, TREE_BYTES_PER_CHAR
+from argosy.sql.base.memory import MemoryPool, Reservation
 
-LONG_CHARS_CACHED = 4 << 20  # all long statements but the latest
+ENTRY_BYTES = 1 << 10
+_ALL_CACHES = MemoryPool(CACHES_BYTES_MAX, CACHES_BYTES_MAX)
 
 
 class StatementCache(OrderedDict[Any, Any]):
-    """A cache that evicts its oldest entries, and keeps only a few entries of long statements.
+    """A cache that evicts its oldest entries. All caches of the process share one budget.
 
-    The syntax tree and the plan of a statement take far more memory than its text. Without the second bound, a script
-    of long INSERTs, such as a dump, would fill the cache with gigabytes that are never used again.
+    The syntax tree and the plan of a statement take far more memory than its text. With a bound on the entries alone, a
+    script of long INSERTs, such as a dump, would fill the cache with gigabytes that are never used again.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self._long_keys: deque[tuple[Any, int]] = deque()  # with the length of each text
+        self._sizes: dict[object, int] = {}
+        self._memory = Reservation(_ALL_CACHES, CACHES_BYTES_MAX)
 
     def add(self, key: Any, value: Any, text: str, capacity: int) -> None:
-        """Cache `value`, which was derived from `text`, and keep at most `capacity` entries."""
-        self[key] = value
-        if len(text) > LONG_STATEMENT_CHARS:
-            keys = self._long_keys
-            while len(keys) >= LONG_STATEMENTS_CACHED or sum(length for _, length in keys) > LONG_CHARS_CACHED:
-                if (oldest := keys.popleft()[0]) != key:
-                    self.pop(oldest, None)
-            keys.append((key, len(text)))
-        if len(self) > capacity:
-            self.popitem(last=False)
+        """Cache `value`, which was derived from `text`, and keep at most `capacity` entries.
+
+        The new entry stays until the next `add` or `trim` even if it is too large, because it is about to be used.
+        """
+        self.discard(key)
+        size = ENTRY_BYTES + len(text) * TREE_BYTES_PER_CHAR
+        if len(self) >= capacity:
+            self.discard(next(iter(self)))
+        self.trim(size)
+        self[key], self._sizes[key] = value, size
+        self._memory.add_bytes(size)
+
+    def discard(self, key: Any) -> None:
+        """Remove an entry, if it exists."""
+        self.pop(key, None)
+        self._memory.add_bytes(-self._sizes.pop(key, 0))
+
+    def trim(self, needed: int = 0) -> None:
+        """Evict entries until `needed` more bytes fit. One long statement does not displace the many short ones."""
+        while self and self._memory.size + needed > _ALL_CACHES.allowance(CACHES_BYTES_MAX):
+            largest = max(self._sizes, key=self._sizes.__getitem__)
+            if self._sizes[largest] * 8 >= self._memory.size:
+                self.discard(largest)
+            elif needed * 8 >= self._memory.size:
+                return
+            else:
+                self.discard(next(iter(self)))

@@ -11,18 +11,16 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.memory import HeldMemory, Reservation, estimate_row_bytes
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
-    MemoryBudget,
-    MemoryTracker,
     Operator,
     OperatorFactory,
     PacedScan,
 )
 from argosy.sql.executor.query.distinct import HashDistinct
 from argosy.sql.executor.spill.spool import Partitions, Spool
-from argosy.sql.executor.spill.workspace import estimate_row_bytes
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_non_null_values, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.functions import aggregate as functions
@@ -54,11 +52,12 @@ class HashAggregate:
         self._execution, self._level = execution, level
         self._source = source
         self._aggregation = aggregation
-        self._memory = MemoryBudget(execution)
+        self._memory = execution.workspace.reserve()
         self._collected_count = 0  # the values that aggregates keep until the end
-        self._collected: MemoryTracker | None = None  # Their size is limited only in a process that serves others.
-        if execution.workspace.clock is not None:
-            self._collected = MemoryTracker("the input that aggregates keep", 2 * execution.memory_limit)
+        self._collected: HeldMemory | None = None  # Their size is limited only in a process that serves others.
+        if (workspace := execution.workspace).clock is not None:
+            limit = 2 * workspace.memory_limit
+            self._collected = workspace.hold("the input that aggregates keep", execution.transaction, limit)
         self._overflow: Partitions | None = None
         # The postponed inputs of DISTINCT aggregates, as (number, value), and the number of each such aggregate.
         self._postponed: Spool | None = None
@@ -70,7 +69,7 @@ class HashAggregate:
         """Return the next batch of groups."""
         if self._output is None:
             groups = yield from self._aggregate()
-            execution, batches = self._execution, _result_batches(groups)
+            execution, batches = self._execution, _result_batches(groups, self._memory)
             if self._collected_count > LONG_COLLECTION and execution.workspace.run_in_thread is not None:
                 batches = iter((yield from execution.workspace.compute(partial(list, batches), is_long=True)))
             if self._overflow is None and len(groups) <= BATCH_ROWS:
@@ -92,6 +91,8 @@ class HashAggregate:
             groups[()] = [make() for make in factories]
         while (rows := (yield from self._source.next())) is not None:
             yield from self._execution.workspace.in_slices(partial(self._add_rows, groups), rows)
+            if self._collected is not None and self._collected_count:
+                yield from self._collected.settle()
         if self._postponed is not None:
             yield from self._add_postponed(self._postponed)
         return groups
@@ -164,10 +165,12 @@ class HashAggregate:
                 states[number].seen.clear()  # No value comes again.
 
 
-def _result_batches(groups: Groups) -> Iterator[Rows]:
+def _result_batches(groups: Groups, memory: Reservation) -> Iterator[Rows]:
+    """Yield the rows of the groups, and then release their memory for the partitions that follow."""
     items = iter(groups.items())
     while rows := [(*key, *[each.result() for each in states]) for key, states in islice(items, BATCH_ROWS)]:
         yield rows
+    memory.release()
 
 
 def _all_rows(rows: Rows, _: Sequence[Any]) -> Rows:

@@ -11,6 +11,7 @@ from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.limits import (
     BATCH_ROWS,
     FEW_LOOKUPS,
+    HASH_ENTRY_BYTES,
     KEY_LOOKUP_COST,
     KEYS_MAX,
     LOOKUP_CACHE_SIZE,
@@ -19,17 +20,16 @@ from argosy.sql.base.limits import (
     LOOKUP_SPANS,
     SPAN_LOOKUP_COST,
 )
+from argosy.sql.base.memory import Reservation, estimate_batch_bytes, estimate_row_bytes
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
-    MemoryBudget,
     Operator,
     OperatorFactory,
     PacedScan,
 )
 from argosy.sql.executor.query.block_join import BlockJoin, CompiledJoin, RowsByKey
 from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan, ScanDecoder
-from argosy.sql.executor.spill.workspace import estimate_row_bytes
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import conjoin
 from argosy.sql.planner import plan
@@ -108,6 +108,7 @@ class HashJoin:
         self._left, self._right = left, right
         self._matcher = matcher
         self._hash_table: RowsByKey | None = None
+        self._memory = execution.workspace.reserve()
         self._block_join: Operator | None = None
         self._output: Iterator[Rows] = iter(())
         self.exhausted = False
@@ -133,27 +134,29 @@ class HashJoin:
     def _start(self) -> Coro[RowsByKey]:
         """Build the hash table, unless an earlier iteration of a recursive query has built it."""
         kept = self._execution.hash_tables if self._matcher.right_repeats else None
-        rows_by_key: RowsByKey | None = None if kept is None else kept.get(id(self._matcher))
-        if rows_by_key is None:
+        rows_by_key: RowsByKey
+        if kept is not None and id(self._matcher) in kept:
+            rows_by_key, self._memory = kept[id(self._matcher)]
+        else:
             rows_by_key = yield from self._build_hash_table()
         if self._block_join is None:
             if kept is not None:
-                kept[id(self._matcher)] = rows_by_key
+                kept[id(self._matcher)] = rows_by_key, self._memory
             yield from self._narrow_left(rows_by_key)
         return rows_by_key
 
     def _build_hash_table(self) -> Coro[RowsByKey]:
         execution, matcher = self._execution, self._matcher
-        memory, rows_by_key, batches = MemoryBudget(execution), RowsByKey(), deque[Rows]()
+        memory, rows_by_key, batches = self._memory, RowsByKey(), deque[Rows]()
         while not memory.is_full and (rows := (yield from self._right.next())) is not None:
-            memory.add(rows)
+            memory.add_bytes(estimate_batch_bytes(rows) + len(rows) * HASH_ENTRY_BYTES)
             batches.append(rows)
             for row, key in () if matcher.node.full else zip(rows, matcher.right_keys(rows, self._params), strict=True):
                 if None not in key:
                     rows_by_key.setdefault(key, []).append(row)
         if not memory.is_full and not matcher.node.full:
             return rows_by_key
-        read = PacedScan(execution, (batches.popleft() for _ in range(len(batches))))
+        read = PacedScan(execution, _drain(batches, memory))
         right = Append(read, self._right) if memory.is_full else read
         self._block_join = BlockJoin(execution, self._left, right, matcher, memory.is_full)
         return {}
@@ -169,6 +172,13 @@ class HashJoin:
             self._left = lookup.scan(self._execution, rows_by_key)
 
 
+def _drain(batches: deque[Rows], memory: Reservation) -> Iterator[Rows]:
+    """Yield and forget the batches, and then release their memory."""
+    while batches:
+        yield batches.popleft()
+    memory.release()
+
+
 class LookupJoin:
     """A join that fetches right rows in batches by primary key or index. Rows of unique keys are cached."""
 
@@ -178,7 +188,7 @@ class LookupJoin:
         self._matcher = matcher
         self._lookup = lookup
         self._rows: Rows = []
-        self._cache = RowsByKey()
+        self._cache, self._memory = RowsByKey(), execution.workspace.reserve()
         self._output: Operator = Append()
         self.exhausted = False
 
@@ -199,8 +209,9 @@ class LookupJoin:
         execution, lookup = self._execution, self._lookup
         left_rows, self._rows = self._rows[: lookup.batch_size], self._rows[lookup.batch_size :]
         keys = self._matcher.left_keys(left_rows, execution.params)
-        if len(self._cache) > LOOKUP_CACHE_SIZE:
+        if len(self._cache) > LOOKUP_CACHE_SIZE or self._memory.is_full:
             self._cache = RowsByKey()
+            self._memory.release()
         missing_keys = [key for key in dict.fromkeys(keys) if None not in key and key not in self._cache]
         rows_by_key = yield from lookup.fetch(execution, missing_keys)
         if rows_by_key is None:
@@ -208,6 +219,7 @@ class LookupJoin:
             return BlockJoin(execution, left, lookup.scan(execution, missing_keys), self._matcher, False)
         if lookup.is_unique:
             self._cache.update((key, rows_by_key.get(key, [])) for key in missing_keys)
+            self._memory.add([rows[0] for rows in rows_by_key.values() if rows])
             rows_by_key = self._cache
         return PacedScan(execution, self._matcher.join_rows(left_rows, keys, rows_by_key, execution.params))
 
@@ -318,7 +330,7 @@ class KeyLookup:
             parts: Sequence[KeyValues] = [[] if value is None else [(b"", value)] for value in values]
         else:
             yield from execution.transaction.ensure_start_ts()
-            limit = execution.memory_limit // (LOOKUP_SPANS * self._row_bytes) + 1
+            limit = execution.workspace.allowance // (LOOKUP_SPANS * self._row_bytes) + 1
             parts = yield from Gather(
                 tuple(execution.transaction.scan(*prefix_span(each), limit) for each in prefixes.values())
             )

@@ -13,7 +13,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.operators import ExecutionContext, MemoryBudget, Operator, OperatorFactory
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowIndex
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection, compile_scalar
 from argosy.sql.planner import plan
@@ -32,7 +32,7 @@ class MaterializedRows:
         self._execution = execution
         self._source = source
         self._keys = keys
-        self._memory = MemoryBudget(execution)
+        self._memory = execution.workspace.reserve()
         self.overflow: RowIndex | None = None
         self.rows_by_key: dict[tuple[Any, ...], Rows] = {}
         self.exhausted = self.failed = False
@@ -50,18 +50,19 @@ class MaterializedRows:
                 raise
             self._abandon()
             return
-        self._memory.add(rows)
         if not self._memory.is_full:
+            self._memory.add(rows)
             for row, key in zip(rows, keys, strict=True):
                 self.rows_by_key.setdefault(key, []).append(row)
         elif () in keys[:1]:
             self._abandon()
         else:
-            self.overflow = self.overflow or RowIndex(self._execution.workspace, self._memory.limit)
+            self.overflow = self.overflow or RowIndex(self._execution.workspace)
             self.overflow.add(keys, rows)
 
     def _abandon(self) -> None:
         self.failed, self.rows_by_key, self.overflow = True, {}, None
+        self._memory.release()
 
 
 class MaterializeOperator:

@@ -13,9 +13,9 @@ from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import BATCH_ROWS, OPERATOR_MEMORY_MAX
-from argosy.sql.executor.spill.spool import Partitions, SpillFile, Spool
-from argosy.sql.executor.spill.workspace import Workspace, estimate_row_bytes
+from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection, compile_scalar
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
@@ -39,11 +39,6 @@ class ExecutionContext:
         """Return the context for a part of the plan that runs with other parameters."""
         return replace(self, params=params, hash_tables=None)
 
-    @property
-    def memory_limit(self) -> int:
-        """The bytes that one operator may hold in memory."""
-        return self.workspace.memory_limit or OPERATOR_MEMORY_MAX
-
     def decode(self, decoder: Callable[[Any, Sequence[Any]], Rows], pairs: list[Any]) -> Coro[Rows]:
         """Return the rows that a scan's decoder makes of stored pairs. Its condition can be expensive."""
         if self.workspace.clock is None:
@@ -52,12 +47,12 @@ class ExecutionContext:
 
     def spool(self) -> Spool:
         """Return an empty sequence of rows that uses memory up to the limit, and then a temporary file."""
-        limit = self.memory_limit
-        return Spool(SpillFile(self.workspace), limit, limit)
+        workspace = self.workspace
+        return Spool(SpillFile(workspace), workspace.reserve(), workspace.allowance // CACHED_BLOCKS)
 
     def partitions(self, level: int) -> Partitions:
         """Return empty partitions in a temporary file."""
-        return Partitions(self.workspace, self.memory_limit, level)
+        return Partitions(self.workspace, level)
 
 
 class Operator(Protocol):
@@ -71,41 +66,6 @@ class Operator(Protocol):
 
 
 OperatorFactory = Callable[[ExecutionContext], Operator]
-
-
-class MemoryBudget:
-    """An estimate of the memory that an operator holds. The first row of each batch represents the others."""
-
-    def __init__(self, execution: ExecutionContext) -> None:
-        self.limit = execution.memory_limit
-        self._bytes = 0
-        self.is_full = False
-
-    def add(self, rows: Sequence[tuple[Any, ...]]) -> None:
-        """Account for more rows, and set `is_full` if the total exceeds the limit."""
-        if rows:
-            self._bytes += len(rows) * estimate_row_bytes(rows[0])
-            self.is_full = self._bytes > self.limit
-
-
-class MemoryTracker:
-    """An estimate of the memory of rows that cannot move to a temporary file."""
-
-    def __init__(self, label: str, limit: int | None = None) -> None:
-        self._label, self._limit = label, limit or OPERATOR_MEMORY_MAX
-        self._bytes = 0
-
-    def add(self, rows: Sequence[tuple[Any, ...]]) -> None:
-        """Account for more rows. Raises 53200 if the total exceeds the limit."""
-        if rows:
-            self.add_bytes(len(rows) * estimate_row_bytes(rows[0]))
-
-    def add_bytes(self, size: int) -> None:
-        """Account for more memory. Raises 53200 if the total exceeds the limit."""
-        self._bytes += size
-        if self._bytes > self._limit:
-            message = f"{self._label} exceeds the memory limit of {self._limit >> 20} MiB"
-            raise SqlError("53200", message, hint="select fewer rows or columns")
 
 
 # -- streaming operators ---------------------------------------------------------------------------------------------

@@ -7,12 +7,15 @@ that the span implies, because the same transaction may have changed them after 
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import count
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, SPANS_MAX
+from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, PAGE_ROWS_MAX, SPANS_MAX
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import (
     BatchFunction,
@@ -28,6 +31,9 @@ from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, NULL, encode_tuple, encode_value, prefix_end
 from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key, widen_to_buckets
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
+from argosy.txn.client.reads.read_ahead import PAGES_AHEAD_MAX
+
+PAGE_BYTES = 2 << 20  # the memory of a full page of stored rows
 
 
 class ScanDecoder:
@@ -166,8 +172,24 @@ def _compile_bound(bound: plan.Bound, is_high: bool) -> Callable[[Sequence[Any]]
     return encode
 
 
+def page_sizes(workspace: Workspace, limit_hint: int | None) -> Iterator[int | None]:
+    """Yield the row limit of each page of a scan. With a limit hint, pages start small and grow.
+
+    The limit also bounds the pages that are read ahead, whose memory is reserved here.
+    """
+    size = None if limit_hint is None else max(1, min(limit_hint, BATCH_ROWS))
+    yield size
+    ahead = workspace.reserve()
+    for taken in count(1):
+        size = size and min(4 * size, PAGE_ROWS_MAX)
+        ahead.release()
+        pages = min(PAGES_AHEAD_MAX, workspace.allowance // (4 * PAGE_BYTES))
+        ahead.add_bytes(min(pages, taken // 2) * PAGE_BYTES)
+        yield size if pages == PAGES_AHEAD_MAX else min(size or PAGE_ROWS_MAX, (pages + 1) * SCAN_ROWS_MAX)
+
+
 class SpanScan:
-    """A paged scan of a table or an index. With a limit hint, pages start small and grow."""
+    """A paged scan of a table or an index."""
 
     def __init__(
         self,
@@ -180,7 +202,7 @@ class SpanScan:
         self._execution = execution
         self._decode = decode
         self._reverse = reverse
-        self._page_size = None if limit_hint is None else max(1, min(limit_hint, BATCH_ROWS))
+        self._page_sizes = page_sizes(execution.workspace, limit_hint)
         self._encoder = span.encoder
         self._spans = span.bounds(execution.params)
         if not reverse:
@@ -193,14 +215,12 @@ class SpanScan:
             return None
         start, end = self._spans.pop()
         transaction = self._execution.transaction
-        page = yield from transaction.scan_page(start, end, self._page_size, self._reverse)
+        page = yield from transaction.scan_page(start, end, next(self._page_sizes), self._reverse)
         if self._encoder is not None:
             page = yield from in_full_key_order(transaction, page, (start, end), self._reverse, self._encoder.full_keys)
         if page.resume_key is not None:
             self._spans.append((start, page.resume_key) if self._reverse else (page.resume_key, end))
         self.exhausted = not self._spans
-        if self._page_size is not None:
-            self._page_size *= 4
         return (yield from self._execution.decode(self._decode, page.rows))
 
 

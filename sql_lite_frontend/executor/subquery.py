@@ -14,10 +14,10 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import ELEMENTS_MAX, Array, accumulate
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
+from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.types import Type
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
-from argosy.sql.executor.spill.workspace import estimate_row_bytes
 from argosy.sql.expression.compiler import BatchFunction, InSet, Rows, compile_projection
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
@@ -25,6 +25,7 @@ from argosy.sql.planner import plan
 DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
 # Equal values of these types can differ in a way that a subquery sees: 1.0 and 1.00, or '1 day' and '24 hours'.
 INEXACT_TYPES = (Type.NUMERIC, Type.EXACT_REAL, Type.REAL, Type.INTERVAL, Type.ANY)
+COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
 CorrelationKey = tuple[Any, ...]
 
 
@@ -64,8 +65,8 @@ def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) 
             rows_with_null, others = yield from _collect_rows(source, execution)
             if kind == "in rows":
                 return InRows(others, rows_with_null)
-            values = ValueSet(others)
-            return InSet(values if others.has_spilled else frozenset(values), bool(rows_with_null))
+            values, is_small = ValueSet(others), len(others) <= COPIED_VALUES_MAX and not others.has_spilled
+            return InSet(frozenset(values) if is_small else values, bool(rows_with_null))
         if kind == "any":
             return (yield from _find_extremes(source))
         if kind in ("array", "array of arrays"):
@@ -91,7 +92,7 @@ def _read_rows(source: Operator, count: int) -> Coro[Rows]:
 
 
 def _collect_rows(source: Operator, execution: ExecutionContext) -> Coro[tuple[RowSet, RowSet]]:
-    with_null, others = (RowSet(execution.workspace, execution.memory_limit) for _ in range(2))
+    with_null, others = (RowSet(execution.workspace) for _ in range(2))
     while (rows := (yield from source.next())) is not None:
         with_null.add_new(row for row in rows if None in row)
         others.add_new(row for row in rows if None not in row)
@@ -132,7 +133,7 @@ class ApplyOperator:
         self._query = query
         self._cache_key = cache_key
         self._results: dict[CorrelationKey, Any] = {}
-        self._bytes = 0
+        self._memory = execution.workspace.reserve()
         self._pending: Rows = []
         self.exhausted = False
 
@@ -146,11 +147,12 @@ class ApplyOperator:
         for row, values in zip(rows, self._keys(rows, execution.params), strict=True):
             key = () if self._cache_key is None else self._cache_key(values)
             if self._cache_key is None or key not in self._results:
-                if self._bytes > execution.memory_limit:
-                    self._results, self._bytes = {}, 0
+                if self._memory.is_full:
+                    self._results = {}
+                    self._memory.release()
                     break
                 result = self._results[key] = yield from self._evaluate(values)
-                self._bytes += _estimate_result_bytes(key, result)
+                self._memory.add_bytes(_estimate_result_bytes(key, result))
                 yield from execution.workspace.pace(0)
             output.append((*row, self._results[key]))
         self._pending = rows[len(output) :]

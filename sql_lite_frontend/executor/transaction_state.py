@@ -3,16 +3,19 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, tzinfo
+from sys import maxsize
 from typing import Any, NamedTuple, NoReturn, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import SAVEPOINTS_MAX
+from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
+from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
 from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.storage.counters import Counter, Counters
 from argosy.sql.storage.table_sizes import TableSizes
+from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
@@ -169,6 +172,19 @@ class TransactionState:
         self._reserved_ts = 0
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
+        self._write_memory: HeldMemory | None = None
+
+    def reserve_writes(self, count: int, size: int) -> Coro[None]:
+        """Reserve memory for the buffered writes and `count` more, of `size` bytes. May wait, and raise 53200."""
+        transaction = self.transaction
+        if loading := as_loading(transaction):
+            transaction, size = loading.inner, size + loading.buffered_bytes
+        buffered = transaction.state
+        size += buffered.write_bytes + (count + len(buffered.writes)) * WRITE_OVERHEAD_BYTES
+        if size > RESERVATION_BYTES_MIN:
+            memory = self._write_memory = self._write_memory or self.workspace.hold("writes", transaction, maxsize)
+            memory.add_bytes(size - memory.size)
+            yield from memory.settle()
 
     def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Draw values for this transaction, like `Counters.take`."""

@@ -12,7 +12,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
-from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator
+from argosy.sql.executor.operators import ExecutionContext, Operator
 from argosy.sql.executor.references.enforcement import Enforcer, enforces_foreign_keys
 from argosy.sql.executor.references.links import table_links
 from argosy.sql.executor.references.uniqueness import check_written
@@ -93,7 +93,7 @@ class WriteExecutor:
         enforcer: Enforcer | None,
         state: TransactionState,
     ) -> Coro[WriteResult]:
-        buffer, memory = WriteBuffer(self._table, enforcer is not None), MemoryTracker("RETURNING")
+        buffer, memory = WriteBuffer(self._table, enforcer is not None), None
         count, returning_rows, seen_keys = 0, Rows(), set[tuple[Any, ...]]()
         while (rows := (yield from source.next())) is not None:
             if self._is_insert:
@@ -104,11 +104,13 @@ class WriteExecutor:
                 rows = self._write_joined(buffer, rows, seen_keys) if self._joined else self._write_rows(buffer, rows)
             count += len(rows)
             if execution.workspace.clock is not None:
-                buffer.limit_memory(execution.memory_limit)
+                buffer.limit_memory(execution.workspace.memory_limit)
+                yield from state.reserve_writes(len(buffer.puts) + len(buffer.deletes), buffer.put_bytes)
                 yield from execution.workspace.pace(len(rows))
             if self._returning is not None:
                 output: Rows = self._returning(rows, execution.params)
-                memory.add(output)
+                memory = memory or execution.workspace.hold("RETURNING", execution.transaction)
+                yield from memory.hold(output)
                 returning_rows += output
         yield from buffer.flush(execution.transaction)
         if buffer.unchecked:
@@ -146,9 +148,10 @@ class WriteExecutor:
     ) -> Coro[WriteResult]:
         """Execute REPLACE. All rows are read first, because each part is flushed so that a later one can replace it."""
         assert self._conflicts is not None, "REPLACE has conflict targets"
-        table, transaction, rows, memory = self._table, execution.transaction, Rows(), MemoryTracker("REPLACE")
+        table, transaction, rows = self._table, execution.transaction, Rows()
+        memory = execution.workspace.hold("REPLACE", transaction)
         while (batch := (yield from source.next())) is not None:
-            memory.add(batch)
+            yield from memory.hold(batch)
             rows += batch
         rows = yield from self._complete(rows, generators, WriteBuffer(table))
         for part in self._conflicts.split_batches(rows):

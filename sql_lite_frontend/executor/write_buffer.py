@@ -63,7 +63,7 @@ class WriteBuffer:
         self.conditional_deletes: dict[bytes, set[bytes]] = {}
         self.unchecked: dict[Index, list[bytes]] = {}
         self._table = table
-        self._measured_puts = self._put_bytes = 0
+        self._measured_puts = self.put_bytes = 0
 
     def put(self, key: bytes, value: bytes, index: Index, must_be_absent: bool) -> None:
         """Buffer a write. Raises 23505 if the statement already wrote `key`, or 54000 if a limit is exceeded."""
@@ -85,9 +85,9 @@ class WriteBuffer:
 
     def limit_memory(self, limit: int) -> None:
         """Raise 54000 if the values exceed both `limit` and a transaction's, which `flush` would notice only later."""
-        self._put_bytes += sum(map(len, islice(reversed(self.puts.values()), len(self.puts) - self._measured_puts)))
+        self.put_bytes += sum(map(len, islice(reversed(self.puts.values()), len(self.puts) - self._measured_puts)))
         self._measured_puts = len(self.puts)
-        if self._put_bytes > (limit := max(limit, TRANSACTION_BYTES_MAX)):
+        if self.put_bytes > (limit := max(limit, TRANSACTION_BYTES_MAX)):
             message = f"the statement writes more than {limit >> 20} MiB"
             raise SqlError("54000", message, hint="split the work into smaller transactions")
 

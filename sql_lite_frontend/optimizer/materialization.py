@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from argosy.sql.base.limits import CACHED_TABLE_ROWS_MAX, FEW_LOOKUPS, SPAN_LOOKUP_COST
+from argosy.sql.base.limits import FEW_LOOKUPS, PROBE_COST
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Parameter, conjoin, split_conjuncts
 from argosy.sql.optimizer.joins.estimates import TableRows
@@ -52,13 +52,13 @@ def _reads_in_table_order(scan: plan.Scan) -> bool:
 
 def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, size: int) -> Any:
     keys = [_correlated_equality(each, outer_params) for each in split_conjuncts(scan.original_condition)]
-    if size > CACHED_TABLE_ROWS_MAX or not any(pair and isinstance(pair[1], Parameter) for pair in keys):
+    if not any(pair and isinstance(pair[1], Parameter) for pair in keys):
         return scan
     whole = replace(
         scan, index=scan.table.primary_index, span=plan.Span(), condition=scan.original_condition, limit_hint=None
     )
     cached = plan.Project(_materialize_scan(whole, outer_params), scan.fields, scan.fields)
-    return plan.AdaptiveScan(scan, cached, max(FEW_LOOKUPS, size // SPAN_LOOKUP_COST))
+    return plan.AdaptiveScan(scan, cached, max(FEW_LOOKUPS, size // PROBE_COST))
 
 
 def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> Any:

@@ -184,7 +184,8 @@ class CopyIn:
     def __init__(self, statement: Copy, text: str, style: TextStyle, transactions: Transactions, alone: bool) -> None:
         self._statement, self._text, self._style, self._transactions = statement, text, style, transactions
         self._engine, self._options = transactions.engine, _options(statement, style)
-        self._received = Spool(SpillFile(self._engine.workspace), RECEIVED_BYTES, SLICE_BYTES) if alone else None
+        workspace = self._engine.workspace
+        self._received = Spool(SpillFile(workspace), workspace.reserve(RECEIVED_BYTES), SLICE_BYTES) if alone else None
         self._commits = alone
         self.binary = self._options is None
         self.column_count = self.count = 0

@@ -97,7 +97,7 @@ class Cursor:
 
     def _keep_rows(self) -> None:
         if isinstance(self._rows, list):
-            spool = Spool(SpillFile(self.workspace), KEPT_BYTES_MAX, BLOCK_BYTES)
+            spool = Spool(SpillFile(self.workspace), self.workspace.reserve(KEPT_BYTES_MAX), BLOCK_BYTES)
             spool.append(self._rows)
             self._rows = spool
 

@@ -42,8 +42,13 @@ class PostgresEngine(SqlEngine):
             script = parse_script(text)
             self._scripts.add(text, script, text, STATEMENT_CACHE_SIZE)
         if len(text) > KEPT_LITERAL_CHARS and not any(each.parameter_count for each in script):
-            del self._scripts[text]
+            self._scripts.discard(text)
         return script
+
+    def trim_caches(self) -> None:
+        """Drop the trees and plans that exceed the budget of the caches, which may be those of the latest statement."""
+        self._scripts.trim()
+        self.schemas.latest.plans.trim()
 
     def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
         """Let `run` parse a long text, so that a `parse_script` that follows at once is quick. Raises SqlError."""

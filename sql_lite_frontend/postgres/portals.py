@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.spill.workspace import estimate_row_bytes
+from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.postgres.cursors import Cursor
 from argosy.sql.postgres.statements import Prepared
 

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
 from argosy.sql.base.postgres.text import Decoder, Encoder, text_decoder
 from argosy.sql.base.postgres.types import type_of_oid
 from argosy.sql.base.system.backend import Backend
@@ -67,6 +68,7 @@ class PostgresSession:
         self._transactions = Transactions(engine, state)
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices = state.notices
+        self._tree_memory = engine.workspace.reserve()
         self._start: Start | None = None
         self._drawn = state.drawn_values()
         self._reported: dict[str, str] = {}
@@ -87,7 +89,14 @@ class PostgresSession:
     def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
         """Do the slow part of a `parse` or `prepare` that follows at once, without holding up other sessions."""
         self._transactions.start_statement()
-        return self._for_client(self._engine.parse_ahead(text, run), 0)
+        return self._for_client(self._parse_ahead(text, run), 0)
+
+    def _parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:
+        """Wait until there is memory for the tree. It stays reserved until the next long text, or the next answer."""
+        self._tree_memory.release()
+        yield from self._engine.workspace.pool.wait_for_room()
+        self._tree_memory.add_bytes(len(text) * TREE_BYTES_PER_CHAR)
+        yield from self._engine.parse_ahead(text, run)
 
     def _parse(self, text: str) -> list[PostgresStatement]:
         try:
@@ -245,6 +254,7 @@ class PostgresSession:
     def sent(self) -> None:
         """Note that the client has got the answers so far, which rules out `retry` until the next `mark`."""
         self._objects.forget_mark()
+        self._tree_memory.release()
 
     def retry(self) -> Coro[bool]:
         """After a 40001, return to the mark in a new attempt of the transaction. Returns whether it could."""

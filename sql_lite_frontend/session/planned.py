@@ -21,7 +21,7 @@ from argosy.sql.executor.builder import (
 )
 from argosy.sql.executor.bulk_insert import bulk_insert, is_bulk_insert
 from argosy.sql.executor.generation.calls import SessionCalls
-from argosy.sql.executor.operators import ExecutionContext, MemoryTracker
+from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteExecutor
@@ -150,9 +150,12 @@ def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, s
     result = yield from _run(compiled, params, schema, state)
     if compiled.writer is not None:
         return result
-    rows, memory = Rows(), MemoryTracker("the result of a query that uses a sequence or a setting")
+    rows, memory = (
+        Rows(),
+        state.workspace.hold("the result of a query that uses a sequence or a setting", state.transaction),
+    )
     while (batch := (yield from result.next())) is not None:
-        memory.add(batch)
+        yield from memory.hold(batch)
         rows += batch
     return Result(result.columns, first_batch=rows, column_types=result.column_types)
 
@@ -244,8 +247,8 @@ def _execute_each(
     for (each, writer), batch in zip(plans, batches, strict=True):
         if each.bulk_batches is not None:
             for part in each.bulk_batches(each.with_environment(batch.param_rows, state.environment)):
-                source = InMemoryScan(iter((part,)))
-                count += (yield from writer.execute(source, ExecutionContext(transaction, ()), schema, state)).count
+                execution = ExecutionContext(transaction, (), workspace=state.workspace)
+                count += (yield from writer.execute(InMemoryScan(iter((part,))), execution, schema, state)).count
             continue
         for params in batch.param_rows:
             execution = yield from each.start(transaction, params, state.environment, state.workspace)

@@ -52,7 +52,7 @@ def execute_utility(
             columns = SHOW_COLUMNS[statement.subject]
             return Result(tuple(columns), first_batch=rows, column_types=tuple(columns.values()))
         case ast.ForeignKeyCheck(table):
-            rows = yield from find_orphans(table, schema, transaction)
+            rows = yield from find_orphans(table, schema, transaction, state.workspace)
             return Result(tuple(ORPHAN_COLUMNS), first_batch=rows, column_types=tuple(ORPHAN_COLUMNS.values()))
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)

@@ -12,7 +12,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.builder import Executable
-from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Operator
+from argosy.sql.executor.operators import ExecutionContext, Operator
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.subquery import evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
@@ -62,7 +62,7 @@ class WithWritesRun:
             returned = written.rows if prepared.columns else None
             return Result(prepared.columns, written.count, returned, None, compiled.column_types, written.last_row_id)
         with self._before_statement():
-            rows = yield from _all_rows(compiled.factory(execution))
+            rows = yield from _all_rows(compiled.factory(execution), execution)
         return Result(prepared.columns, first_batch=rows, column_types=compiled.column_types)
 
     def _write(
@@ -70,7 +70,7 @@ class WithWritesRun:
     ) -> Coro[WriteResult]:
         if self._earlier_writes is not None and isinstance(root, plan.Insert):
             with self._before_statement():
-                rows = yield from _all_rows(source)
+                rows = yield from _all_rows(source, execution)
             source = InMemoryScan(iter((rows,) if rows else ()))
         written = yield from writer.execute(source, execution, self._schema, self._state)
         self._state.table_sizes.note_write(root.table, written.count)
@@ -90,9 +90,12 @@ class WithWritesRun:
             self._earlier_writes, attempt.writes = attempt.writes, current
 
 
-def _all_rows(source: Operator) -> Coro[Rows]:
-    rows, memory = Rows(), MemoryTracker("a query in a statement that writes inside WITH")
+def _all_rows(source: Operator, execution: ExecutionContext) -> Coro[Rows]:
+    rows, memory = (
+        Rows(),
+        execution.workspace.hold("a query in a statement that writes inside WITH", execution.transaction),
+    )
     while (batch := (yield from source.next())) is not None:
-        memory.add(batch)
+        yield from memory.hold(batch)
         rows += batch
     return rows

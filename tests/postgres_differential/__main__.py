@@ -19,6 +19,7 @@ from tests.live.postgres.server import running_server
 from tests.postgres_differential.comparison import Pair
 from tests.postgres_differential.scenario import TABLES, Scenario
 from tests.postgres_differential.values import Statement
+from tests.sql.support.shrinking import shrunk_environment
 
 FAILED_SEEDS_MAX = 5
 VERSION_MIN = 15
@@ -66,7 +67,8 @@ def run_seed(pair: Pair, seed: int, counts: Counter) -> tuple[list[str], list[st
     return differences, script
 
 
-def start_servers(cleanup: ExitStack) -> Pair:
+def start_servers(cleanup: ExitStack) -> list[Pair]:
+    """Return a pair with an ordinary node, and one with a node whose batches and budgets are tiny."""
     try:
         server = cleanup.enter_context(PostgresServer({"fsync": "off", "jit": "off", "log_min_messages": "fatal"}))
     except BenchFailed as error:
@@ -77,10 +79,13 @@ def start_servers(cleanup: ExitStack) -> Pair:
     # Text sorts by code point, and letter case follows Unicode, as in Argosy.
     encoder.execute("CREATE DATABASE compared TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
     theirs = cleanup.enter_context(psycopg.connect(server.url, dbname="compared", autocommit=True))
-    folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="argosy-differential-")))
-    ours = cleanup.enter_context(cleanup.enter_context(running_server(folder)).connect())
+    pairs = []
+    for environment in (None, shrunk_environment(2)):
+        folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="argosy-differential-")))
+        ours = cleanup.enter_context(running_server(folder, env=environment))
+        pairs.append(Pair(cleanup.enter_context(ours.connect()), theirs, encoder))
     click.echo(f"Comparing with PostgreSQL {theirs.info.parameter_status('server_version')}")
-    return Pair(ours, theirs, encoder)
+    return pairs
 
 
 @click.command()
@@ -89,16 +94,16 @@ def start_servers(cleanup: ExitStack) -> Pair:
 @click.option("--seconds", type=click.FloatRange(0), help="Run fresh seeds, or those from --seed, for this long.")
 @click.option("--keep-going", is_flag=True, help="Report all differences, without the statements before them.")
 def main(seed, seeds, seconds, keep_going):
-    """Run random statements on Argosy and on PostgreSQL, and compare the answers."""
+    """Run random statements on Argosy and on PostgreSQL, and compare the answers. Odd seeds run with tiny limits."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if seconds is None:
         seeds = seeds or (50 if seed is None else 1)
     first = seed if seed is not None else 1 if seconds is None else int(time.time()) * 1000
     counts, failed = Counter(), []
     with ExitStack() as cleanup:
-        pair, started = start_servers(cleanup), time.monotonic()
+        pairs, started = start_servers(cleanup), time.monotonic()
         for each in range(first, first + seeds) if seeds else count(first):
-            differences, script = run_seed(pair, each, counts)
+            differences, script = run_seed(pairs[each % 2], each, counts)
             counts["seeds"] += 1
             if differences:
                 failed.append(each)

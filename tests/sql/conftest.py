@@ -8,33 +8,8 @@ from hypothesis import HealthCheck, settings
 import argosy
 from argosy import dbapi
 from argosy.sql.base.lexical import quote_identifier
-from argosy.sql.executor.scan import SpanScan
-from argosy.sql.executor.spill.workspace import Workspace
+from tests.sql.support.shrinking import shrink_batches, shrink_budgets
 from tests.sql.support.sync_session import open_session
-
-BATCH_LIMITS = (
-    ("argosy.sql.executor.scan", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
-    (
-        "argosy.sql.executor.join",
-        "BATCH_ROWS",
-        "KEYS_MAX",
-        "LOOKUP_KEYS",
-        "LOOKUP_ROWS",
-        "LOOKUP_SPANS",
-        "LOOKUP_CACHE_SIZE",
-    ),
-    ("argosy.sql.executor.aggregation", "BATCH_ROWS"),
-    ("argosy.sql.executor.operators", "BATCH_ROWS"),
-    ("argosy.sql.executor.query.sort", "BATCH_ROWS", "SORT_RUN_ROWS"),
-    ("argosy.sql.executor.query.block_join", "BATCH_ROWS"),
-    ("argosy.sql.executor.query.recursion", "BATCH_ROWS"),
-    ("argosy.sql.executor.query.sets", "BATCH_ROWS"),
-    ("argosy.sql.optimizer.materialization", "FEW_LOOKUPS"),
-    ("argosy.sql.executor.spill.spool", "BATCH_ROWS"),
-    ("argosy.sql.executor.window.operator", "BATCH_ROWS"),
-    ("argosy.sql.statements.index", "BACKFILL_BATCH_ROWS"),
-    ("argosy.sql.statements.table", "PURGE_BATCH_ROWS"),
-)
 
 
 @pytest.fixture(scope="module")
@@ -57,25 +32,15 @@ def run(module_session):
 
 @pytest.fixture
 def batch_size(request, monkeypatch):
-    """Shrink pages, slices and every other batch to the size given by indirect parametrization; None changes nothing.
+    """Shrink every batch, slice and page to the size given by indirect parametrization; None changes nothing.
 
-    Test tables fit one page of the default size. Without this fixture, an operator that loses its state between two
-    batches gives correct results on them.
+    Memory limits and time budgets shrink too, in the engines of the fixtures `run` and `pg`.
     """
-    size, next_page = request.param, SpanScan.next
-    if size is None:
-        return None
-
-    def next_small_page(scan):
-        scan._page_size = min(scan._page_size or size, size)
-        return next_page(scan)
-
-    monkeypatch.setattr(SpanScan, "next", next_small_page)
-    monkeypatch.setattr(Workspace, "slice_rows", size)
-    for module, *names in BATCH_LIMITS:
-        for name in names:
-            monkeypatch.setattr(f"{module}.{name}", size)
-    return size
+    if request.param is not None:
+        shrink_batches(monkeypatch, request.param)
+        for name in {"run", "pg"}.intersection(request.fixturenames):
+            shrink_budgets(monkeypatch, request.getfixturevalue(name).engine.workspace, request.param)
+    return request.param
 
 
 @pytest.fixture

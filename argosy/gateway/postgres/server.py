@@ -16,6 +16,7 @@ from argosy.gateway.base.context import Gateway
 from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
+from argosy.gateway.postgres.housekeeping import return_memory
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
@@ -46,6 +47,7 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(restarting, gateway.log, server.follow_access_rules)
+        nursery.start_soon(restarting, gateway.log, server.share_resources)
         while True:
             await trio.lowlevel.wait_readable(listener)
             try:
@@ -93,6 +95,15 @@ class _Server:
                     connection.check_access()
                 except Exception as error:
                     connection.fail(error)
+
+    async def share_resources(self) -> None:
+        """Suspend slow expressions, and return the memory of finished statements."""
+        with self._shared.preemption.timer():
+            await return_memory(self._trim_caches, self._workspace.pool)
+
+    def _trim_caches(self) -> None:
+        for engine in self._engines.values():
+            engine.trim_caches()
 
     async def serve_connection(self, accepted: socket.socket, host: str) -> None:
         """Serve one connection to its end. No error of it reaches the others."""

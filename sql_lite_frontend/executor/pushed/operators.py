@@ -9,12 +9,11 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.types import Type
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.pushed.translation import PARTIAL_AGGREGATES, Pushdown, partial_aggregates
-from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan
+from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan, page_sizes
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection, compile_values
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import Average, Count
@@ -84,12 +83,12 @@ class PushedScan:
         spans: list[tuple[bytes, bytes]],
         limit_hint: int | None,
     ) -> None:
-        self._params, self._slice_rows = execution.params, execution.workspace.slice_rows
         self._pushed, self._decode = pushed, execution.decode
         self._begin = partial(SpanComputation, transaction, program=pushed.pushdown.program, arguments=arguments)
         self._spans = [(start, end) for start, end in reversed(spans) if start < end]
         self._computation: SpanComputation | None = None
-        self._page_size = None if limit_hint is None else max(1, min(limit_hint, BATCH_ROWS))
+        self._page_sizes = page_sizes(execution.workspace, limit_hint)
+        self._wants_few, self._slice_rows = limit_hint is not None, execution.workspace.slice_rows
         self._is_pushed = True
         self.exhausted = not self._spans
 
@@ -99,13 +98,11 @@ class PushedScan:
             return None
         computation = self._computation or self._begin(*self._spans.pop())
         computation.is_pushed = self._is_pushed
-        limit = min(filter(None, (self._page_size, self._slice_rows)), default=None)
-        part = yield from computation.next(limit, self._page_size is not None)
+        limit = min(filter(None, (next(self._page_sizes), self._slice_rows)), default=None)
+        part = yield from computation.next(limit, self._wants_few)
         self._is_pushed = computation.is_pushed
         self._computation = None if computation.is_done else computation
         self.exhausted = computation.is_done and not self._spans
-        if self._page_size is not None:
-            self._page_size *= 4
         if isinstance(part, list):
             return (yield from self._decode(self._pushed.decoder(), part))
         rows = decode_rows(self._pushed.pushdown.result_types, part.result or b"")

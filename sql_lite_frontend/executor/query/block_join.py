@@ -3,20 +3,25 @@
 Both inputs are stored first. If the right side is too large, both are partitioned by key (a Grace hash join). The right
 rows of a partition are then loaded in chunks that fit, and its left rows are read once per chunk. That also handles a
 key with too many rows, and a join without keys.
+
+Except in a FULL JOIN, the left side is stored and joined in portions, so a query with LIMIT need not read all of it.
 """
 
 from collections.abc import Iterator
 from itertools import compress
+from math import inf
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.executor.operators import ExecutionContext, MemoryBudget, Operator, PacedScan
+from argosy.sql.base.limits import BATCH_ROWS, HASH_ENTRY_BYTES
+from argosy.sql.base.memory import estimate_batch_bytes
+from argosy.sql.executor.operators import Append, ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.spill.spool import Spool, in_batches
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection
 from argosy.sql.planner import plan
 
 RowsByKey = dict[tuple[Any, ...], Rows]
+PORTION_GROWTH = 4  # from the right side to the first portion, and from each portion to the next
 
 
 class CompiledJoin:
@@ -40,32 +45,39 @@ class BlockJoin:
         self._left, self._right = left, right
         self._join = join
         self._partitioned = partitioned and bool(join.node.left_keys)
-        self._output: Operator | None = None
+        self._rights: list[Spool] | None = None
+        self._portion_rows = inf
+        self._output: Operator = Append()
+        self._has_more = True  # on the left side
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
         """Return the next batch of joined rows."""
-        if self._output is None:
-            execution, join = self._execution, self._join
-            rights = yield from self._store(self._right, join.right_keys)
-            lefts = yield from self._store(self._left, join.left_keys)
-            pairs = zip(lefts, rights, strict=True)
+        execution, join = self._execution, self._join
+        if self._rights is None:
+            self._rights, _ = yield from self._store(self._right, join.right_keys)
+            self._portion_rows = inf if join.node.full else PORTION_GROWTH * max(1, sum(map(len, self._rights)))
+        while (rows := (yield from self._output.next())) is None and self._has_more:
+            lefts, self._has_more = yield from self._store(self._left, join.left_keys)
+            self._portion_rows *= PORTION_GROWTH
+            pairs = zip(lefts, self._rights, strict=True)
             self._output = PacedScan(
-                execution, (rows for pair in pairs for rows in _join_partition(execution, join, *pair))
+                execution, (batch for pair in pairs for batch in _join_partition(execution, join, *pair))
             )
-        rows = yield from self._output.next()
         self.exhausted = rows is None
         return rows
 
-    def _store(self, source: Operator, keys: BatchFunction) -> Coro[list[Spool]]:
-        execution = self._execution
+    def _store(self, source: Operator, keys: BatchFunction) -> Coro[tuple[list[Spool], bool]]:
+        """Store the rows of `source` up to the size of a portion. Returns them, and whether more may follow."""
+        execution, count = self._execution, 0
         partitions, spool = execution.partitions(0) if self._partitioned else None, execution.spool()
-        while (rows := (yield from source.next())) is not None:
+        while count < self._portion_rows and (rows := (yield from source.next())) is not None:
+            count += len(rows) or 1
             if partitions is None:
                 spool.append(rows)
             else:
                 partitions.add(keys(rows, execution.params), rows)
-        return [spool] if partitions is None else partitions.spools
+        return [spool] if partitions is None else partitions.spools, count >= self._portion_rows
 
 
 def _join_partition(execution: ExecutionContext, join: CompiledJoin, left: Spool, right: Spool) -> Iterator[Rows]:
@@ -73,14 +85,15 @@ def _join_partition(execution: ExecutionContext, join: CompiledJoin, left: Spool
     if not left and not join.node.full:
         return
     unmatched = bytearray(b"\x01") * len(left)
-    chunk, memory = _Chunk(execution, join), MemoryBudget(execution)
+    chunk, memory = _Chunk(execution, join), execution.workspace.reserve()
     for rows in right.batches():
         chunk.add(rows)
-        memory.add(rows)
+        memory.add_bytes(estimate_batch_bytes(rows) + len(rows) * HASH_ENTRY_BYTES)
         yield []
         if memory.is_full:
             yield from chunk.join_with(left, unmatched)
-            chunk, memory = _Chunk(execution, join), MemoryBudget(execution)
+            chunk = _Chunk(execution, join)
+            memory.release()
     yield from chunk.join_with(left, unmatched)
     if (padding := join.right_padding) is not None:
         start = 0

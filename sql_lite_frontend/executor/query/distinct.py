@@ -12,7 +12,6 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
-    MemoryBudget,
     Operator,
     OperatorFactory,
     PacedScan,
@@ -29,7 +28,7 @@ class HashDistinct:
         self._execution, self._level = execution, level
         self._source = source
         self._seen: dict[tuple[Any, ...], None] = {}
-        self._memory = MemoryBudget(execution)
+        self._memory = execution.workspace.reserve()
         self._overflow: Partitions | None = None
         self._rest: Operator | None = None
         self.exhausted = False
@@ -44,6 +43,7 @@ class HashDistinct:
         if self._overflow is not None:
             execution, level, spools = self._execution, self._level + 1, self._overflow.spools
             self._seen, self._overflow = {}, None
+            self._memory.release()
             self._rest = Append(
                 *(HashDistinct(execution, PacedScan(execution, each.batches()), level) for each in spools if each)
             )
@@ -76,6 +76,7 @@ class HashSetOp:
         self._execution, self._level = execution, level
         self._left, self._right = left, right
         self._node = node
+        self._memory = execution.workspace.reserve()
         self._counts: Counter[tuple[Any, ...]] | None = None
         self._overflow: tuple[Partitions, Partitions] | None = None  # of the left and the right input
         self._rest: Operator | None = None
@@ -95,6 +96,7 @@ class HashSetOp:
             execution, node, level = self._execution, self._node, self._level + 1
             pairs = zip(self._overflow[0].spools, self._overflow[1].spools, strict=True)
             self._counts, self._overflow = Counter(), None
+            self._memory.release()
             self._rest = Append(
                 *(
                     HashSetOp(
@@ -127,7 +129,7 @@ class HashSetOp:
 
     def _count_right(self) -> Coro[Counter[tuple[Any, ...]]]:
         execution = self._execution
-        memory, counts = MemoryBudget(execution), Counter[tuple[Any, ...]]()
+        memory, counts = self._memory, Counter[tuple[Any, ...]]()
         while (rows := (yield from self._right.next())) is not None:
             if memory.is_full:
                 self._overflow = self._overflow or (

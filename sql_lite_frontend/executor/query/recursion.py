@@ -27,7 +27,7 @@ class RecursiveUnion:
         self._execution.hash_tables = {}
         self._position = node.position
         self._source, self._step = anchor, step
-        self._seen = None if node.all else RowSet(execution.workspace, execution.memory_limit)
+        self._seen = None if node.all else RowSet(execution.workspace)
         self._produced = execution.spool()
         self.exhausted = False
 

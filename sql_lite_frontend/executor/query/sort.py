@@ -10,9 +10,10 @@ from operator import itemgetter
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.limits import BATCH_ROWS, SORT_RUN_ROWS
-from argosy.sql.executor.operators import ExecutionContext, MemoryBudget, Operator, OperatorFactory, compile_row_count
+from argosy.sql.base.limits import BATCH_ROWS, MERGED_RUNS, SORT_RUN_ROWS
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.spill.spool import SpillFile, Spool, in_batches
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 
@@ -71,6 +72,30 @@ def merge_runs(runs: Sequence[Iterator[Rows]], order: RowOrder) -> Iterator[Rows
         yield from in_batches(output)
 
 
+class _SpilledRuns:
+    """Sorted runs in temporary files. Each level has its own file, and each of its runs merges a full level below."""
+
+    def __init__(self, workspace: Workspace, order: RowOrder) -> None:
+        self._workspace, self._order = workspace, order
+        self._levels: dict[int, tuple[SpillFile, list[Spool]]] = {}
+
+    def add(self, runs: Sequence[Iterator[Rows]], level: int = 0) -> Coro[None]:
+        """Merge runs into one, which follows the earlier ones."""
+        workspace = self._workspace
+        file, spools = self._levels.setdefault(level, (SpillFile(workspace), []))
+        spools.append(Spool(file, None, workspace.allowance // MERGED_RUNS))
+        for batch in merge_runs(runs, self._order):
+            spools[-1].append(batch)
+            yield from workspace.pace(len(batch))
+        if len(spools) == MERGED_RUNS:
+            del self._levels[level]
+            yield from self.add([each.batches() for each in spools], level + 1)
+
+    def runs(self) -> list[Iterator[Rows]]:
+        """Return the runs in the order of their input."""
+        return [each.batches() for level in sorted(self._levels, reverse=True) for each in self._levels[level][1]]
+
+
 class SortOperator:
     """An operator that sorts its input. With a small `limit_hint`, it keeps only the top rows."""
 
@@ -80,6 +105,7 @@ class SortOperator:
         self._order = order
         self._limit_hint = limit_hint
         self._output: Iterator[Rows] | None = None
+        self._memory = execution.workspace.reserve()
         self._remaining = 0
         self.exhausted = False
 
@@ -93,6 +119,7 @@ class SortOperator:
         self.exhausted = not self._remaining
         if self.exhausted:
             self._output = iter(())
+            self._memory.release()
         else:
             yield from self._execution.workspace.pace(BATCH_ROWS)
         return batch
@@ -115,23 +142,21 @@ class SortOperator:
         return rows
 
     def _sort_all(self) -> Coro[Iterator[Rows]]:
-        workspace, memory = self._execution.workspace, MemoryBudget(self._execution)
-        file, spilled, in_memory, pending = SpillFile(workspace), list[Spool](), list[Rows](), Rows()
+        memory, in_memory, pending = self._memory, list[Rows](), Rows()
+        spilled = _SpilledRuns(self._execution.workspace, self._order)
         while (rows := (yield from self._source.next())) is not None:
             pending += rows
             memory.add(rows)
             if memory.is_full or len(pending) >= SORT_RUN_ROWS:
                 in_memory.append(self._finish_run(pending))
                 pending = []
-                yield from workspace.pace(len(in_memory[-1]))
+                yield from self._execution.workspace.pace(len(in_memory[-1]))
             if memory.is_full:
-                spilled.append(Spool(file, 0, memory.limit // 8))
-                for batch in merge_runs(list(map(in_batches, in_memory)), self._order):
-                    spilled[-1].append(batch)
-                    yield from workspace.pace(len(batch))
-                in_memory, memory = [], MemoryBudget(self._execution)
+                runs, in_memory = list(map(in_batches, in_memory)), []
+                yield from spilled.add(runs)
+                memory.release()
         in_memory.append(self._finish_run(pending))
-        runs = [*(each.batches() for each in spilled), *map(in_batches, in_memory)]
+        runs = [*spilled.runs(), *map(in_batches, in_memory)]
         return runs[0] if len(runs) == 1 else merge_runs(runs, self._order)
 
 

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Any
 
+from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.executor.spill.spool import Block, SpillFile
-from argosy.sql.executor.spill.workspace import Workspace, estimate_row_bytes
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import Rows
 
 Key = tuple[Any, ...]
@@ -22,20 +23,19 @@ class RowIndex:
     a lookup reads only the blocks that hold its rows.
     """
 
-    def __init__(self, workspace: Workspace, memory_limit: int) -> None:
+    def __init__(self, workspace: Workspace) -> None:
         self._file = SpillFile(workspace)
-        self._segment_bytes = min(memory_limit, SEGMENT_BYTES)
+        self._memory = workspace.reserve(min(workspace.memory_limit, SEGMENT_BYTES))
         self._segments: list[tuple[array[int], list[Block]]] = []
         self._buffer: dict[Key, Rows] = {}
-        self._buffer_bytes = 0
 
     def add(self, keys: Rows, rows: Rows) -> None:
         """Add each row under its key."""
         for key, row in zip(keys, rows, strict=True):
             self._buffer.setdefault(key, []).append(row)
         if rows:
-            self._buffer_bytes += len(rows) * estimate_row_bytes(keys[0] + rows[0])
-        if self._buffer_bytes > self._segment_bytes:
+            self._memory.add_bytes(len(rows) * estimate_row_bytes(keys[0] + rows[0]))
+        if self._memory.is_full:
             self._write_segment()
 
     def _write_segment(self) -> None:
@@ -44,7 +44,8 @@ class RowIndex:
         hashes = array("q", (hash(key) for key in keys for _ in self._buffer[key]))
         blocks = [self._file.write(entries[start : start + BLOCK_ROWS]) for start in range(0, len(entries), BLOCK_ROWS)]
         self._segments.append((hashes, blocks))
-        self._buffer, self._buffer_bytes = {}, 0
+        self._buffer = {}
+        self._memory.release()
 
     def find(self, key: Key) -> Iterator[Rows]:
         """Yield the rows of `key` in batches, in the order in which they were added."""
@@ -67,10 +68,10 @@ class RowIndex:
 class RowSet:
     """A set of rows of any size."""
 
-    def __init__(self, workspace: Workspace, memory_limit: int) -> None:
-        self._workspace, self._memory_limit = workspace, memory_limit
+    def __init__(self, workspace: Workspace) -> None:
+        self._workspace, self._memory = workspace, workspace.reserve()
         self._rows: dict[Key, None] = {}
-        self._bytes = self._count = 0
+        self._count = 0
         self._overflow: RowIndex | None = None
 
     @property
@@ -85,11 +86,11 @@ class RowSet:
         if not new_rows:
             return new_rows
         self._count += len(new_rows)
-        self._bytes += len(new_rows) * estimate_row_bytes(new_rows[0])
-        if self._bytes <= self._memory_limit:
+        if not self._memory.is_full:
+            self._memory.add(new_rows)
             self._rows.update(dict.fromkeys(new_rows))
         else:
-            self._overflow = self._overflow or RowIndex(self._workspace, self._memory_limit)
+            self._overflow = self._overflow or RowIndex(self._workspace)
             self._overflow.add(new_rows, [()] * len(new_rows))
         return new_rows
 

@@ -7,8 +7,9 @@ from weakref import finalize
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, SPILL_BLOCK_BYTES, SPILL_PARTITIONS
+from argosy.sql.base.memory import Reservation, estimate_batch_bytes
 from argosy.sql.executor.spill.codec import BlockCodec
-from argosy.sql.executor.spill.workspace import Workspace, estimate_row_bytes
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import Rows
 
 Block = tuple[int, int]  # offset and length in a file
@@ -90,12 +91,12 @@ def _storage_error(verb: str, error: OSError) -> SqlError:
 class Spool:
     """An append-only sequence of rows.
 
-    The first `memory_bytes` stay in memory as `head`. Later rows are written in blocks of about `block_bytes`.
+    The rows that fit into `memory` stay there as `head`. Later rows are written in blocks of about `block_bytes`.
     """
 
-    def __init__(self, file: SpillFile, memory_bytes: int, block_bytes: int) -> None:
+    def __init__(self, file: SpillFile, memory: Reservation | None, block_bytes: int) -> None:
         self._file = file
-        self._memory_bytes = memory_bytes
+        self._memory = memory
         self._block_bytes = min(block_bytes, SPILL_BLOCK_BYTES)
         self.head: Rows = []
         self._blocks: list[Block] = []
@@ -112,12 +113,14 @@ class Spool:
         if not rows:
             return
         self._count += len(rows)
-        row_bytes = estimate_row_bytes(rows[0])
-        self._memory_bytes -= len(rows) * row_bytes
-        if self._memory_bytes >= 0:
-            self.head += rows
-            return
-        tail, size = self._tail + rows, max(1, min(BATCH_ROWS, self._block_bytes // row_bytes))
+        memory, batch_bytes = self._memory, estimate_batch_bytes(rows)
+        if memory is not None and not memory.is_full:
+            memory.add_bytes(batch_bytes)
+            if not memory.is_full:
+                self.head += rows
+                return
+            memory.add_bytes(-batch_bytes)
+        tail, size = self._tail + rows, max(1, min(BATCH_ROWS, self._block_bytes * len(rows) // batch_bytes))
         full = len(tail) - len(tail) % size
         for start in range(0, full, size):
             self._starts.append(self._count - len(tail) + start)
@@ -156,9 +159,11 @@ class Partitions:
     A spool that is still too large is partitioned again at the next `level`, which has another hash function.
     """
 
-    def __init__(self, workspace: Workspace, memory_limit: int, level: int) -> None:
-        file = SpillFile(workspace)
-        self.spools = [Spool(file, 0, memory_limit // SPILL_PARTITIONS) for _ in range(SPILL_PARTITIONS)]
+    def __init__(self, workspace: Workspace, level: int) -> None:
+        file, block_bytes = SpillFile(workspace), min(workspace.allowance // SPILL_PARTITIONS, SPILL_BLOCK_BYTES)
+        self._buffers = workspace.reserve()
+        self._buffers.add_bytes(block_bytes * SPILL_PARTITIONS)
+        self.spools = [Spool(file, None, block_bytes) for _ in range(SPILL_PARTITIONS)]
         self._level = level
 
     def add(self, keys: Iterable[Any], rows: Rows) -> None:

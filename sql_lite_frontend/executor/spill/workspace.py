@@ -5,35 +5,24 @@ from io import BytesIO
 from typing import IO, Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.sql.base.arrays import Array
-from argosy.sql.base.limits import BATCH_WORK, ROW_OVERHEAD_BYTES, SPILL_BYTES_MAX, WORK_PER_STEP
+from argosy.sql.base.limits import BATCH_WORK, OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX, WORK_PER_STEP
+from argosy.sql.base.memory import HeldMemory, MemoryPool, Reservation, estimate_row_bytes
+from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
-POINTER_BYTES = 8
 
 TURN_SECONDS = 0.004
 FIRST_SLICE_ROWS = 16
 SLICE_GROWTH_MAX = 32
-BATCH_BYTES = 4 << 20  # With a clock, a batch of computed rows ends once it has this size.
-
-
-def estimate_row_bytes(row: tuple[Any, ...]) -> int:
-    """Estimate the memory that a row takes, in bytes."""
-    return ROW_OVERHEAD_BYTES + sum(
-        len(each) if isinstance(each, str | bytes) else 32 if type(each) is not Array else _array_bytes(each)
-        for each in row
-    )
-
-
-def _array_bytes(array: Array) -> int:
-    return estimate_row_bytes(array.items) + POINTER_BYTES * len(array.items)
+BATCH_BYTES = 1 << 20  # With a clock, a batch of computed rows ends once it has this size.
 
 
 class Workspace:
     """The resources that the statements of one engine share.
 
     The engine performs no I/O, so its host supplies `open_file`, which returns an empty temporary file. The default
-    keeps the bytes in memory. `memory_limit` applies to each operator, and None means `OPERATOR_MEMORY_MAX`.
+    keeps the bytes in memory. `memory_limit` applies to each operator, and `pool` to all of them together.
     `disk_limit` applies to all open files together, whose size is `disk_used`.
 
     A host whose event loop serves other clients sets `clock`. Statements then pause after a length of time, however
@@ -41,22 +30,38 @@ class Workspace:
     that cannot pause.
     """
 
-    slice_rows: int | None = None  # Tests set it to make the slices of a pushed-down scan smaller.
+    slice_rows: int | None = None  # The simulator sets it to make the slices of a pushed-down scan smaller.
 
     def __init__(
         self,
         open_file: Callable[[], IO[bytes]] = BytesIO,
-        memory_limit: int | None = None,
+        memory_limit: int = OPERATOR_MEMORY_MAX,
         disk_limit: int = SPILL_BYTES_MAX,
+        pool: MemoryPool | None = None,
     ) -> None:
         self.open_file = open_file
         self.memory_limit = memory_limit
+        self.pool = pool or MemoryPool(TOTAL_MEMORY_MAX)
         self.disk_limit = disk_limit
         self.disk_used = 0
         self.clock: Callable[[], float] | None = None
         self.run_in_thread: Callable[[Callable[[], Any]], Coro[Any]] | None = None
         self._work = 0
         self._pause_at = 0.0
+
+    @property
+    def allowance(self) -> int:
+        """The bytes that one more operator may hold in memory now."""
+        return self.pool.allowance(self.memory_limit)
+
+    def reserve(self, limit: int | None = None) -> Reservation:
+        """Return an empty reservation for rows that can spill. `limit` replaces that of an operator."""
+        return Reservation(self.pool, self.memory_limit if limit is None else limit)
+
+    def hold(self, label: str, transaction: KvTransaction, limit: int | None = None) -> HeldMemory:
+        """Return an empty reservation for rows that cannot spill. It waits only in a host that serves others."""
+        owner = loading.inner if (loading := as_loading(transaction)) else transaction
+        return HeldMemory(self.pool, limit or OPERATOR_MEMORY_MAX, label, None if self.clock is None else id(owner))
 
     def start_turn(self) -> None:
         """Note that a statement has just got the CPU, so that a short one never pauses."""

@@ -66,6 +66,7 @@ class WindowOperator:
         self._source: Operator | None = source
         self._window = window
         self._current = execution.spool()
+        self._evaluated: Spool | None = None  # It keeps the reservation of the previous partition's rows.
         self._current_key: Any = None
         self._output: Iterator[Rows] = iter(())
         self.exhausted = False
@@ -97,8 +98,8 @@ class WindowOperator:
         return [*complete, *(group for _, group in groups)]
 
     def _take_current(self) -> list[IndexedRows]:
-        spool: Spool = self._current
-        self._current = self._execution.spool()
+        self._evaluated, self._current = self._current, self._execution.spool()
+        spool = self._evaluated
         return [spool.head if len(spool.head) == len(spool) else spool] if spool else []
 
 

@@ -7,9 +7,9 @@ from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import FOREIGN_KEYS_MAX
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.operators import MemoryTracker
 from argosy.sql.executor.references.enforcement import enforces_foreign_keys, run_deferred_checks
 from argosy.sql.executor.references.links import Link, referenced_key, scan_table, table_links
+from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
@@ -102,12 +102,14 @@ def has_references(child: Table, key: ForeignKey, transaction: KvTransaction) ->
     return (yield from scan_table(child, transaction, is_referencing))
 
 
-def find_orphans(name: ast.TableName | None, schema: Schema, transaction: KvTransaction) -> Coro[Rows]:
+def find_orphans(
+    name: ast.TableName | None, schema: Schema, transaction: KvTransaction, workspace: Workspace
+) -> Coro[Rows]:
     """Execute PRAGMA foreign_key_check: return ORPHAN_COLUMNS for each row that has no parent. Raises 42P01."""
     tables = [each for each in (yield from all_tables(transaction)) if name is None or each.name == name.name]
     if name is not None and not tables:
         raise SqlError("42P01", f"table {name.name[:80]} does not exist", name.location, UNKNOWN_TABLE_HINT)
-    orphans, memory = Rows(), MemoryTracker("the result of foreign_key_check")
+    orphans, memory = Rows(), workspace.hold("the result of foreign_key_check", transaction)
     for table in tables:
         key, *other_keys = table.primary_key
         has_row_id = not other_keys and table.columns[key].type is Type.INTEGER
@@ -117,7 +119,7 @@ def find_orphans(name: ast.TableName | None, schema: Schema, transaction: KvTran
                 page = yield from transaction.scan_page(start, prefix_end(table.prefix))
                 rows = yield from _rows_without_parent(link, link.decode_children(page.rows, ()), transaction)
                 found = [(table.name, row[key] if has_row_id else None, link.key.parent, number) for row in rows]
-                memory.add(found)
+                yield from memory.hold(found)
                 orphans += found
                 start = page.resume_key
     return orphans

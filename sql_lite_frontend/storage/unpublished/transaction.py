@@ -81,6 +81,11 @@ class LoadingTransaction:
         """The wrapped transaction, whose commit publishes the storage after `prepare_commit`."""
         return self._inner
 
+    @property
+    def buffered_bytes(self) -> int:
+        """The estimated memory of the unpublished writes that have not been spilled."""
+        return self._buffer.size
+
     def add_storage(self, prefix: bytes) -> None:
         """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix."""
         if not self.is_unpublished(prefix):

@@ -5,7 +5,6 @@ from random import Random
 
 import pytest
 
-from argosy.sql.executor import operators
 from argosy.sql.optimizer.joins import order
 from tests.sql.differential.analytic_generator import NAMES, TABLE, AnalyticGenerator
 from tests.sql.differential.expression_generator import MODERN_SQLITE
@@ -13,7 +12,6 @@ from tests.sql.differential.test_against_sqlite import STATEFUL_QUERIES, Databas
 
 KINDS = ("window_query", "join_query", "comma_join_query", "row_value_query", "recursive_query")
 DATA_SETS, QUERIES = 3, 20
-TINY_MEMORY = 500  # two or three rows
 
 
 def fill(pair, generator):
@@ -31,7 +29,6 @@ def fill(pair, generator):
 def test_random_queries_match_sqlite(run, kind, batch_size, monkeypatch, request):
     """With small batches, every operator also spills, and joins take the cheapest order however little it saves."""
     if batch_size:
-        monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", TINY_MEMORY)
         monkeypatch.setattr(order, "REQUIRED_SAVING", 0)
         monkeypatch.setattr(order, "REQUIRED_SHARE", 0)
     for number in range(request.config.getoption("--examples") or DATA_SETS):
@@ -49,8 +46,7 @@ def test_random_queries_match_sqlite(run, kind, batch_size, monkeypatch, request
 
 
 @pytest.mark.parametrize("batch_size", [2], indirect=True)
-def test_other_queries_match_sqlite_when_they_spill(run, batch_size, monkeypatch):
-    monkeypatch.setattr(run.engine.workspace, "memory_limit", TINY_MEMORY)
+def test_other_queries_match_sqlite_when_they_spill(run, batch_size):
     for seed in range(8):
         run_random_workload(run, Random(seed))
     with closing(DatabasePair(run)) as pair:

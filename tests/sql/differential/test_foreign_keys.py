@@ -45,7 +45,8 @@ def random_write(rng):
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_writes_have_the_same_effects_as_in_sqlite(run, seed):
+@pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
+def test_writes_have_the_same_effects_as_in_sqlite(run, seed, batch_size):
     rng, history = Random(seed), []
 
     def execute(text):

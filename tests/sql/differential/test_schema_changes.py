@@ -41,7 +41,8 @@ def outcome(execute, statement):
 
 @pytest.mark.skipif(sqlite3.sqlite_version_info < (3, 35), reason="DROP COLUMN needs SQLite 3.35")
 @pytest.mark.parametrize("seed", range(2))
-def test_results_agree_after_each_change(run, seed):
+@pytest.mark.parametrize("batch_size", [None, 3], indirect=True)
+def test_results_agree_after_each_change(run, seed, batch_size):
     rng, columns = Random(seed), ["a", "b"]
     with closing(sqlite3.connect(":memory:", isolation_level=None)) as reference:
         for execute in (run, reference.execute):

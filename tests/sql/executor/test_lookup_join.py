@@ -2,7 +2,8 @@
 
 import pytest
 
-from argosy.sql.executor import join, operators
+from argosy.sql.base.memory import estimate_row_bytes
+from argosy.sql.executor import join
 
 
 @pytest.fixture
@@ -123,7 +124,7 @@ def test_few_right_keys_with_many_left_rows_skip_lookups(tables, lookups, monkey
 def test_looked_up_left_rows_are_not_held_in_memory(tables, lookups, monkeypatch):
     monkeypatch.setattr(join, "LOOKUP_ROWS", 20)
     rows = tables(BY_MODEL)
-    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 10 * operators.estimate_row_bytes(rows[0]))
+    monkeypatch.setattr(tables.engine.workspace, "memory_limit", 10 * estimate_row_bytes(rows[0]))
     assert tables(BY_MODEL) == rows
     assert lookups == [3, 3]
 

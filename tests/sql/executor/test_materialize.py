@@ -5,7 +5,7 @@ import re
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor import operators
+from argosy.sql.base.memory import estimate_row_bytes
 
 
 @pytest.fixture
@@ -77,7 +77,7 @@ def test_table_over_the_memory_limit_is_rescanned(tables, monkeypatch):
         "SELECT (SELECT o.id FROM orders o WHERE o.customer = c.id ORDER BY o.id LIMIT 1 OFFSET 700) FROM customers c"
     )
     for rows in (0, 1_100):
-        monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", rows * operators.estimate_row_bytes((1, 1.0)))
+        monkeypatch.setattr(tables.engine.workspace, "memory_limit", rows * estimate_row_bytes((1, 1.0)))
         assert tables(COUNTS) == result
         assert tables(offset_query) == [(2_800,), (2_801,), (2_802,), (2_807,), (None,)]
 

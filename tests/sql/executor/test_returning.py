@@ -107,7 +107,7 @@ def test_returned_rows_count_against_the_memory_limit(table, monkeypatch):
     count = BATCH_ROWS + 10
     values = ", ".join(f"({k})" for k in range(10, 10 + count))
     assert len(table(f"INSERT INTO t (k) VALUES {values} RETURNING k")) == count
-    monkeypatch.setattr("argosy.sql.executor.operators.OPERATOR_MEMORY_MAX", 1 << 16)
+    monkeypatch.setattr("argosy.sql.executor.spill.workspace.OPERATOR_MEMORY_MAX", 1 << 16)
     assert limits.OPERATOR_MEMORY_MAX > 1 << 16
     assert expect_error(table, "DELETE FROM t WHERE k >= 10 RETURNING *").state == "53200"
     assert table("SELECT count(*) FROM t") == [(count + 3,)]

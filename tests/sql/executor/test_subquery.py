@@ -2,7 +2,7 @@
 
 import pytest
 
-from argosy.sql.executor import operators, subquery
+from argosy.sql.executor import subquery
 
 
 @pytest.fixture
@@ -48,10 +48,10 @@ def test_subquery_uses_the_statement_parameters(run, evaluations):
 
 def test_results_over_the_memory_limit_are_computed_again(run, evaluations, monkeypatch):
     text = "SELECT (SELECT sum(v.a) FROM t AS v WHERE v.a = d.a) FROM (SELECT * FROM t UNION ALL SELECT * FROM t) AS d"
-    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 60 * 500)
+    monkeypatch.setattr(run.engine.workspace, "memory_limit", 60 * 500)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(evaluations) == 40
-    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 5 * 500)
+    monkeypatch.setattr(run.engine.workspace, "memory_limit", 5 * 500)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(evaluations) == 40 + 80
 
@@ -60,6 +60,6 @@ def test_older_cached_results_are_evicted(run, evaluations, monkeypatch):
     union = "(SELECT a FROM t UNION ALL SELECT a + 40 FROM t)"
     text = f"SELECT (SELECT v.a FROM t AS v WHERE v.a = d.a % 40) FROM {union} AS d"
     memory_limit = 40 * (subquery.estimate_row_bytes((1,)) * 2) + 1
-    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", memory_limit)
+    monkeypatch.setattr(run.engine.workspace, "memory_limit", memory_limit)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(evaluations) == 80

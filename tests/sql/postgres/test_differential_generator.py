@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from argosy.sql.base.errors import SqlError
 from tests.postgres_differential.comparison import NUMERIC, Answer, documented_difference, normalize
 from tests.postgres_differential.scenario import Scenario
@@ -15,7 +17,8 @@ def test_a_seed_always_gives_the_same_statements():
     assert first == second and not any("${" in each.text for each in first)
 
 
-def test_the_statements_are_valid(pg):
+@pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
+def test_the_statements_are_valid(pg, batch_size):
     states = []
 
     def execute(statement):

@@ -6,7 +6,6 @@ from decimal import Decimal
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor import operators, scan
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.key_encoding import NEXT_ID_KEY, VERSION_KEY
 from argosy.txn.client import database, txn_state
@@ -244,13 +243,8 @@ def test_rows_stream_from_one_snapshot(table):
 def test_limit_reduces_the_scan_page_size(table, monkeypatch):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_500), tuple(range(1_500)))
     pages = []
-    original = scan.SpanScan.next
-
-    def recording_next(self):
-        pages.append(self._page_size)
-        return original(self)
-
-    monkeypatch.setattr(scan.SpanScan, "next", recording_next)
+    original = KvTransaction.scan_page
+    monkeypatch.setattr(KvTransaction, "scan_page", lambda *args: pages.append(args[3]) or original(*args))
     assert table("SELECT k FROM t WHERE k >= 10 ORDER BY k LIMIT 3") == [(10,), (11,), (12,)]
     assert table("SELECT k FROM t ORDER BY k DESC LIMIT 2 OFFSET 1") == [(1498,), (1497,)]
     assert pages == [3, 3]
@@ -277,7 +271,7 @@ def test_join_output_batches_are_bounded(table):
 def test_operator_over_its_memory_limit_gives_the_same_rows(table, monkeypatch, text):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_000), tuple(range(1_000)))
     rows = sorted(table(text))
-    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 50_000)
+    monkeypatch.setattr(table.engine.workspace, "memory_limit", 50_000)
     assert sorted(table(text)) == rows
     assert len(table("SELECT k FROM t")) == 1_000
     assert len(table("SELECT k FROM t ORDER BY v LIMIT 5")) == 5

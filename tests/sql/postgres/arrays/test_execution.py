@@ -137,7 +137,7 @@ def test_endless_functions_produce_batches(pg):
 def test_arrays_are_sorted_and_grouped_in_temporary_files(pg, monkeypatch):
     text = "SELECT ARRAY[n % 500, NULLIF(n % 2, 0)], count(*) FROM generate_series(1, 2000) n GROUP BY 1 ORDER BY 1"
     expected, blocks, encode = pg(text), [], BlockCodec.encode
-    monkeypatch.setattr("argosy.sql.executor.operators.OPERATOR_MEMORY_MAX", 20_000)
+    monkeypatch.setattr(pg.engine.workspace, "memory_limit", 20_000)
     monkeypatch.setattr(BlockCodec, "encode", lambda codec, rows: blocks.append(rows) or encode(codec, rows))
     assert pg(text) == expected
     assert blocks and len(expected) == 500

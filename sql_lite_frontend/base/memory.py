@@ -1,0 +1,130 @@
+"""The accounting of memory: estimates for rows, and the reservations of a budget that many statements share."""
+
+from collections.abc import Sequence
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import ROW_OVERHEAD_BYTES
+
+Row = tuple[object, ...]
+POINTER_BYTES = 8
+SAMPLED_ROWS = 4  # per batch
+RESERVATION_BYTES_MIN = 512 << 10  # This much is always granted, so a small statement neither spills nor waits.
+SPILLING_SHARE = 0.75  # The rest of a budget is left for what cannot move to a temporary file.
+WAIT_SECONDS_MAX = 30.0
+POLL_SECONDS = 0.05
+
+
+def estimate_row_bytes(row: Row) -> int:
+    """Estimate the memory that a row takes, in bytes."""
+    return ROW_OVERHEAD_BYTES + sum(
+        len(each) if isinstance(each, str | bytes) else 32 if type(each) is not Array else _array_bytes(each)
+        for each in row
+    )
+
+
+def _array_bytes(array: Array) -> int:
+    return estimate_row_bytes(array.items) + POINTER_BYTES * len(array.items)
+
+
+def estimate_batch_bytes(rows: Sequence[Row]) -> int:
+    """Estimate the memory of a batch from a few of its rows."""
+    if len(rows) <= SAMPLED_ROWS:
+        return len(rows) * estimate_row_bytes(rows[0]) if rows else 0
+    sample = rows[:: len(rows) // SAMPLED_ROWS + 1]
+    return len(rows) * sum(map(estimate_row_bytes, sample)) // len(sample)
+
+
+class MemoryPool:
+    """A budget of `limit` bytes, of which `used` are reserved.
+
+    1. A reservation that can spill is full once it exceeds what is left of `spilling_limit`. It therefore takes at most
+       half of what it finds, and leaves some for the next.
+    2. Any other reservation waits while `used` exceeds `limit`. One transaction at a time, the `borrower`, goes on
+       regardless. Otherwise the waiting statements could hold all memory, and none would finish.
+    """
+
+    def __init__(self, limit: int, spilling_limit: int | None = None) -> None:
+        self.limit = limit
+        self.spilling_limit = int(limit * SPILLING_SHARE) if spilling_limit is None else spilling_limit
+        self.used = 0
+        self.borrower: int | None = None
+
+    def allowance(self, limit: int) -> int:
+        """Return the size up to `limit` that a reservation which can spill may now have."""
+        return min(limit, max(RESERVATION_BYTES_MIN, self.spilling_limit - self.used))
+
+    def wait_for_room(self, owner: int | None = None) -> Coro[None]:
+        """Wait until the budget is not exceeded, or `owner` may borrow. Raises 53200 after WAIT_SECONDS_MAX."""
+        for _ in range(int(WAIT_SECONDS_MAX / POLL_SECONDS)):
+            if self.used <= self.limit or (owner is not None and self.borrower in (None, owner)):
+                return
+            yield Sleep(POLL_SECONDS)
+        message = f"other statements and transactions have held all {self.limit >> 20} MiB of SQL's memory for too long"
+        raise SqlError("53200", message, hint="try again later, or raise ARGOSY_SQL_TOTAL_MEMORY_MB")
+
+
+class Reservation:
+    """The estimated memory of something that can spill. It returns to the pool with the last reference.
+
+    `is_full` stays set until `release`, because an operator that has begun to spill cannot go back.
+    """
+
+    __slots__ = ("_limit", "_pool", "is_full", "size")
+
+    def __init__(self, pool: MemoryPool, limit: int) -> None:
+        self._pool, self._limit = pool, limit
+        self.size = 0
+        self.is_full = False
+
+    def __del__(self) -> None:
+        self.release()
+
+    def add(self, rows: Sequence[Row]) -> None:
+        """Account for more rows."""
+        self.add_bytes(estimate_batch_bytes(rows))
+
+    def add_bytes(self, size: int) -> None:
+        """Account for more memory, or for less if `size` is negative."""
+        self.size += size
+        self._pool.used += size
+        if self.size > RESERVATION_BYTES_MIN or self.size > self._limit:
+            self.is_full = self.is_full or self.size > self._pool.allowance(self._limit)
+
+    def release(self) -> None:
+        """Return all memory. The reservation can be used again."""
+        self._pool.used -= self.size
+        self.size, self.is_full = 0, False
+
+
+class HeldMemory(Reservation):
+    """The estimated memory of `label`, which cannot spill. Without an `owner` transaction, it never waits."""
+
+    __slots__ = ("_has_borrowed", "_label", "_owner")
+
+    def __init__(self, pool: MemoryPool, limit: int, label: str, owner: int | None) -> None:
+        super().__init__(pool, limit)
+        self._label, self._owner, self._has_borrowed = label, owner, False
+
+    def hold(self, rows: Sequence[Row]) -> Coro[None]:
+        """Account for more rows, and `settle`."""
+        self.add(rows)
+        return self.settle()
+
+    def settle(self) -> Coro[None]:
+        """Raise 53200 if the size exceeds the limit, and wait while the pool has no room for it."""
+        pool = self._pool
+        if self.size > self._limit:
+            message = f"{self._label} exceeds the memory limit of {self._limit >> 20} MiB"
+            raise SqlError("53200", message, hint="select fewer rows or columns")
+        if pool.used > pool.limit and self.size > RESERVATION_BYTES_MIN and self._owner is not None:
+            yield from pool.wait_for_room(self._owner)
+            if pool.used > pool.limit and pool.borrower is None:
+                pool.borrower, self._has_borrowed = self._owner, True
+
+    def release(self) -> None:
+        """Return all memory, and the right to borrow."""
+        super().release()
+        if self._has_borrowed:
+            self._pool.borrower, self._has_borrowed = None, False

@@ -66,7 +66,7 @@ def test_invalid_arguments_write_nothing(db):
     assert db.count() == 0
 
 
-def test_add(db):
+def test_add_returns_the_new_value_and_refuses_overflow_and_text(db):
     assert [db.add("k"), db.add("k", -5), db["k"]] == [1, -4, b"-4"]
     with pytest.raises(argosy.NotACounter, match="does not fit"):
         db.add("k", -(2**63))

@@ -114,7 +114,7 @@ def test_listed_keys_and_values_are_valid_arguments(db):
         ("get --prefix z", ""),
     ],
 )
-def test_listing(db, words, listed):
+def test_listed_keys_agree_in_every_output_format(db, words, listed):
     db.batch((key, key.upper()) for key in ("a", "b1", "b2", "c"))
     assert run(*words.split(), "--keys-only").stdout.split() == listed.split()
     assert run(*words.split()).stdout == "".join(f"{key}\t{key.upper()}\n" for key in listed.split())

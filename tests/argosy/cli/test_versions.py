@@ -29,7 +29,7 @@ def test_compare_and_set(db):
     assert run("delete", "k", "--if-version", str(version)).stdout == "deleted 1 key\n"
 
 
-def test_add(db):
+def test_add_prints_the_new_value_and_escapes_an_invalid_one(db):
     assert run("add", "hits").stdout == "1\n"
     assert json.loads(run("add", "--json", "--", "hits", "-5").stdout) == {"key": "hits", "value": -4}
     db["hits"] = "\x1b[2J"

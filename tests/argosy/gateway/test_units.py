@@ -89,7 +89,7 @@ def get(path="/", host="localhost", extra=""):
     ],
     ids=lambda each: str(each)[:50],
 )
-async def test_status(connect, request_bytes, status):
+async def test_raw_request_gets_the_matching_http_status(connect, request_bytes, status):
     assert (await (await connect(request_bytes)).receive_some()).startswith(b"HTTP/1.1 %d" % status)
 
 

@@ -31,7 +31,7 @@ def lines(process, count):
     return [process.stdout.readline().strip() for _ in range(count)]
 
 
-def test_etcdctl(etcd_cluster):
+def test_etcdctl_commands_work_against_three_nodes(etcd_cluster):
     require_program("etcdctl")
     ctl = Etcdctl(etcd_cluster.endpoints)
     assert [each["clientURLs"] for each in ctl.json("member", "list")["members"]] == [

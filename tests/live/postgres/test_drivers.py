@@ -147,7 +147,7 @@ def test_long_text_is_parsed_in_a_thread(connection):
     assert caught.value.diag.statement_position == str(len(padding) + 1)
 
 
-def test_timeouts(connection):
+def test_timeouts_cancel_a_statement_and_end_an_idle_transaction(connection):
     connection.execute("BEGIN; SET LOCAL statement_timeout = 20")
     with pytest.raises(errors.QueryCanceled, match="statement timeout"):
         connection.execute(ENDLESS)

@@ -58,7 +58,7 @@ ERRORS = [
 
 
 @pytest.mark.parametrize(("body", "expected"), NOTICES, ids=range(len(NOTICES)))
-def test_results(pg, body, expected):
+def test_a_block_raises_the_notices_that_postgres_raises(pg, body, expected):
     pg(SCHEMA)
     pg(f"DO $$ {body} $$")
     assert "|".join(pg.notices()) == expected

@@ -133,7 +133,7 @@ def test_advisory_locks_belong_to_a_database(pg, shop, connect):
     shop("SELECT pg_advisory_unlock_all()")
 
 
-def test_refusals(pg, shop):
+def test_invalid_or_unsupported_database_statements_are_refused(pg, shop):
     pg("CREATE DATABASE plain OWNER me ENCODING 'UTF-8' LC_COLLATE 'C' TEMPLATE template0 CONNECTION LIMIT -1")
     for text, state in {
         "CREATE DATABASE shop": "42P04",

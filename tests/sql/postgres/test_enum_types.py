@@ -26,7 +26,7 @@ def schema(pg):
 
 
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
-def test_script(pg, section):
+def test_enum_statements_give_the_recorded_results(pg, section):
     pg.check_script(section)
 
 

@@ -8,7 +8,7 @@ SECTIONS = Path(__file__).with_name("evaluation.txt").read_text().split("\n== ")
 
 
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
-def test_script(pg, section):
+def test_expressions_are_evaluated_in_the_recorded_order_and_number(pg, section):
     pg.check_script(section)
 
 

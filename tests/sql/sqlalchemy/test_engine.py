@@ -24,7 +24,7 @@ SERIES = sa.text("SELECT n FROM generate_series(1, 3000) AS s (n)")
         ("argosy://[::1]:1?host=b:2,c:3&host=d:4", ["[::1]:1", "b:2", "c:3", "d:4"], {}),
     ],
 )
-def test_urls(url, dsn, options):
+def test_a_url_becomes_a_dsn_and_options(url, dsn, options):
     assert connect_arguments(sa.make_url(url)) == (dsn, options)
 
 

@@ -98,7 +98,7 @@ def test_a_conflict_is_reported_as_40001_and_can_be_retried(session, engine):
 
 
 @pytest.mark.parametrize("make_insert", [insert, sqlite.insert])
-def test_upserts(session, make_insert):
+def test_an_upsert_updates_or_skips_the_conflicting_row(session, make_insert):
     statement = make_insert(Author).values(name="a", visits=5)
     update = statement.on_conflict_do_update(index_elements=["name"], set_={"visits": statement.excluded.visits + 1})
     assert session.connection().execute(update).inserted_primary_key == (1,)
@@ -149,7 +149,7 @@ def test_values_keep_their_types(engine, as_literals):
 
 
 @pytest.mark.parametrize("kind", [sa.JSON, JSONB])
-def test_json(engine, kind):
+def test_a_json_column_returns_its_document_and_its_parts(engine, kind):
     table = sa.Table("t", sa.MetaData(), doc := sa.Column("doc", kind))
     value = {"n": 1, 'a,"b': [True, {"c": "x"}]}
     parts = doc, doc["n"].as_integer() + 1, doc['a,"b'][0], doc['a,"b', 1, "c"].as_string(), doc["missing"]

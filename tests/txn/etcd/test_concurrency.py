@@ -39,7 +39,7 @@ def test_waiter_follows_a_client_side_holder_and_notices_its_own_expiry(run, sto
     assert run(store.range(m.RangeRequest(b"job/", b"job0"))).count == 0
 
 
-def test_election(run, store):
+def test_an_observer_sees_each_leader_of_an_election(run, store):
     observer = Observer(store, b"primary")
     with pytest.raises(errors.NoLeader):
         run(leader(store, b"primary"))

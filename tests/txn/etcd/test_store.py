@@ -131,7 +131,7 @@ def branch(*operations):
         (branch(m.TxnRequest([], [m.PutRequest(b"k")], [m.PutRequest(b"k")]), *[EVERYTHING] * 126), None),
     ],
 )
-def test_validation(request_, text):
+def test_only_invalid_transactions_are_refused(request_, text):
     if text is None:
         check_txn(request_)
     else:
@@ -150,7 +150,7 @@ def test_size_limits(run, store, monkeypatch):
     assert (newest.kvs[0].key, newest.more, newest.count) == (b"i", True, 6)
 
 
-def test_compaction(run, store):
+def test_future_and_compacted_revisions_are_refused(run, store):
     revision = run(store.put(m.PutRequest(b"k"))).revision
     for future in (store.compact(revision + 10**9), store.range(m.RangeRequest(b"k", revision=2**63 - 1))):
         with pytest.raises(errors.FutureRevision):

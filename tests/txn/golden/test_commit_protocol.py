@@ -11,5 +11,5 @@ HERE = Path(__file__).parent
 
 
 @pytest.mark.parametrize("path", [*scripts(HERE / "anomalies"), *scripts(HERE / "rules")], ids=lambda path: path.stem)
-def test_script(path: Path, rewrite: bool) -> None:
+def test_commits_follow_the_rules_and_prevent_anomalies(path: Path, rewrite: bool) -> None:
     run_script(path, ScriptHarness().verbs, rewrite)

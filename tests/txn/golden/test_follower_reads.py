@@ -111,7 +111,7 @@ def wrong_reads(script: list[tuple[Any, ...]]) -> list[Any]:
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "follower_reads"), ids=lambda path: path.stem)
-def test_script(path: Path, rewrite: bool) -> None:
+def test_followers_serve_reads_only_when_it_is_safe(path: Path, rewrite: bool) -> None:
     run_script(path, FollowerReadHarness().verbs, rewrite)
 
 

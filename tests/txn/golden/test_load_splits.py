@@ -49,5 +49,5 @@ class LoadSplitHarness(ScriptHarness):
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "load_splits"), ids=lambda path: path.stem)
-def test_script(path: Path, rewrite: bool) -> None:
+def test_split_key_follows_the_load(path: Path, rewrite: bool) -> None:
     run_script(path, LoadSplitHarness().verbs, rewrite)

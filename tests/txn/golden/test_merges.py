@@ -68,7 +68,7 @@ class MergeHarness(ScriptHarness):
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "merges"), ids=lambda path: path.stem)
-def test_script(path: Path, rewrite: bool) -> None:
+def test_transactions_stay_correct_across_a_merge(path: Path, rewrite: bool) -> None:
     run_script(path, MergeHarness().verbs, rewrite)
 
 

@@ -95,7 +95,7 @@ def test_subclasses_pack_like_their_base():
     assert pack((IntEnum("E", "A").A, StrEnum("S", "B").B, bytearray(b"c"))) == pack((1, "b", b"c"))
 
 
-def test_limits():
+def test_deep_nesting_and_huge_integers_are_refused():
     assert unpack(pack(nested(16))) == nested(16)
     for key in (nested(17), 2**2040, -(2**2040)):
         with pytest.raises(BadInput, match="at most"):

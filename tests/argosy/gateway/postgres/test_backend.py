@@ -101,7 +101,7 @@ def data(text):
         ([query("COPY t TO STDOUT"), run("COPY t TO STDOUT (FORMAT binary)"), SYNC], "HddcCZ12HdddcCZ"),
     ],
 )
-def test_answers(peer, messages, answer):
+def test_messages_are_answered_in_order_and_the_connection_stays_open(peer, messages, answer):
     assert peer(*messages) == answer
     assert not peer.backend.is_closed and not peer.internal_errors
 

@@ -121,7 +121,7 @@ def test_the_parameters_of_prepare_belong_to_the_prepared_statement():
     ],
     ids=lambda value: ascii(value[:30]),
 )
-def test_limits(text, state):
+def test_text_beyond_a_limit_fails_with_its_sqlstate(text, state):
     assert error_of(text).state == state
 
 

@@ -48,12 +48,12 @@ def test_each_signature_has_a_function():
 
 
 @pytest.mark.parametrize(("expressions", "expected"), VALUES)
-def test_values(pg, expressions, expected):
+def test_system_functions_return_what_postgres_returns(pg, expressions, expected):
     assert "|".join(map(str, pg.text(f"SELECT {expressions}")[0])) == expected
 
 
 @pytest.mark.parametrize(("expression", "state"), ERRORS)
-def test_errors(pg, expression, state):
+def test_system_functions_fail_with_the_sqlstate_of_postgres(pg, expression, state):
     assert pg.error(f"SELECT {expression}").state == state
 
 

@@ -67,7 +67,7 @@ def test_checks_in_each_form_print_alike(pg):
         assert printed_checks(pg, f"t{form}") == [each[1:] for each in CHECKS]
 
 
-def test_defaults(pg):
+def test_column_defaults_are_printed_as_postgres_prints_them(pg):
     pg(f"CREATE TABLE t ({', '.join(f'c{number} {each}' for number, (each, _) in enumerate(DEFAULTS))})")
     assert pg("SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef ORDER BY adnum") == [(each,) for _, each in DEFAULTS]
 

@@ -49,7 +49,7 @@ def test_tables_of_missing_features_are_empty(pg):
     assert pg("SELECT count(*) FROM pg_policy WHERE polrelid = 1 / 0") == [(0,)]
 
 
-def test_columns(pg):
+def test_system_tables_describe_the_columns_of_a_table(pg):
     pg(SCHEMA)
     assert pg(
         "SELECT attname, format_type(atttypid, atttypmod), attnotnull, attidentity, attgenerated,"

@@ -31,7 +31,7 @@ SECTIONS = Path(__file__).with_name("statements.txt").read_text().split("\n== ")
 
 
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
-def test_script(pg, section):
+def test_expressions_give_the_results_and_types_of_postgres(pg, section):
     pg.check_script(section)
 
 

@@ -107,11 +107,12 @@ def exact_numeric(value: Decimal) -> Decimal:
     """Normalize a number that a client sent. Raises 22003 if that changes it and leaves fewer than `EXACT_PLACES`."""
     result = normalize_numeric(value)
     if result.adjusted() >= NUMERIC_DIGITS_MAX - EXACT_PLACES and result != value:
-        raise _too_many_digits(value)
+        raise too_many_digits(value)
     return result
 
 
-def _too_many_digits(value: Decimal) -> SqlError:
+def too_many_digits(value: Decimal) -> SqlError:
+    """Return the error for a number that NUMERIC cannot keep exactly."""
     message = (
         f"a number near {value:.6e} needs more than the {NUMERIC_DIGITS_MAX} significant digits that NUMERIC keeps"
     )
@@ -408,7 +409,7 @@ def round_to_scale(value: Decimal, scale: int, is_exact: bool) -> Decimal:
     if room < scale:
         is_full = len(value.normalize(DECIMAL_CONTEXT).as_tuple().digits) == NUMERIC_DIGITS_MAX
         if is_full if room >= EXACT_PLACES else not is_exact:
-            raise _too_many_digits(value)
+            raise too_many_digits(value)
     rounded = value.quantize(Decimal(1).scaleb(-min(scale, room)), context=DECIMAL_CONTEXT)
     return DECIMAL_CONTEXT.plus(rounded)  # `plus` turns -0 into 0.
 

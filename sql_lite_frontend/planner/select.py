@@ -113,10 +113,10 @@ class SelectPlanner:
         return finish_query(source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys)
 
     def _bind_outputs(self, outputs: list[ast.SelectItem]) -> list[Expression]:
-        self._aggregate_binder.repeats_volatile = True
+        self._aggregate_binder.repeats_volatile = self._windows.repeats_volatile = True
         expressions = [self._bind_output(each.expression, self._group_binder) for each in outputs]
-        self._aggregate_binder.repeats_volatile = False
-        return expressions
+        self._aggregate_binder.repeats_volatile = self._windows.repeats_volatile = False
+        return list(map(self._windows.as_key, expressions))
 
     def _bind_output(self, node: Any, clause: ClauseBinder) -> Expression:
         """Bind an output. Equal outputs stay distinct if they are volatile, or if a grouping set can omit one."""
@@ -140,7 +140,7 @@ class SelectPlanner:
 
         def bind(node: Any) -> Expression:
             node = self._resolve_output_ref(node, outputs)
-            return bound.get(id(node)) or self._group_binder.bind(node)
+            return bound.get(id(node)) or self._windows.as_key(self._group_binder.bind(node))
 
         order = [bind(each.expression) for each in select.order_by]
         if not select.distinct_on:

@@ -1,6 +1,7 @@
 """The text formats and the ranges of PostgreSQL's numbers."""
 
 import re
+from collections.abc import Callable
 from decimal import Decimal, InvalidOperation
 from math import inf, isfinite
 
@@ -75,7 +76,7 @@ def special_numeric_error() -> SqlError:
     return SqlError("0A000", "NaN and Infinity are not supported for type numeric", hint="use double precision")
 
 
-def read_numeric(text: str) -> Decimal:
+def read_numeric(text: str, normalize: Callable[[Decimal], Decimal] = exact_numeric) -> Decimal:
     """Read a NUMERIC. Raises 22P02, 22003 or 0A000."""
     stripped = text.strip(SPACE)
     if stripped.lower() in _SPECIAL:
@@ -85,7 +86,7 @@ def read_numeric(text: str) -> Decimal:
         raise invalid_input("numeric", text)
     try:
         if len(stripped) <= NUMERIC_CHARS_MAX:
-            return exact_numeric(Decimal(stripped if is_decimal else int(stripped, 0)))
+            return normalize(Decimal(stripped if is_decimal else int(stripped, 0)))
     except InvalidOperation:
         pass
     raise _out_of_range("numeric", text)

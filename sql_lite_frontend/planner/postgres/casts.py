@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, timedelta
+from decimal import Decimal
 from functools import partial
 from typing import Any
 
@@ -11,9 +12,10 @@ from argosy.sql.base.enums import type_label
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres import dates
 from argosy.sql.base.postgres.fitting import postgres_fit
-from argosy.sql.base.postgres.numbers import fit_precision
+from argosy.sql.base.postgres.numbers import fit_precision, read_numeric
 from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type, pg_type_of
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
+from argosy.sql.base.values import normalize_numeric, too_many_digits
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.postgres.conversions import (
     Conversion,
@@ -29,6 +31,7 @@ from argosy.sql.planner.binding.site import Site, UntypedParameter
 from argosy.sql.planner.postgres.registry import CAST_RULES
 
 TEXT, BOOLEAN = TypeInfo(Type.TEXT, True), TypeInfo(Type.BOOLEAN, True)
+_ROUNDED = "rounded_literal"
 _RELATIVE_DAYS = {"today": 0, "tomorrow": 1, "yesterday": -1}
 
 
@@ -91,6 +94,14 @@ def _clock_word(text: str, target: TypeInfo) -> str:
     )
 
 
+def _numeric_literal(text: str) -> Expression:
+    """Read a number. One that needs rounding cannot be stored, but can be a bound, as in `CHECK (n < 2^256)`."""
+    try:
+        return Constant(read_numeric(text), Type.NUMERIC)
+    except SqlError:
+        return strict(_ROUNDED, (Constant(read_numeric(text, normalize_numeric), Type.NUMERIC),), Type.NUMERIC, Decimal)
+
+
 def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     """Read a quoted literal. An invalid one is an error even if the statement never evaluates it."""
     if word := _clock_word(text, target):
@@ -102,6 +113,8 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     conversion = from_string(target)
     assert conversion.function is not None, "reading text needs a function"
     try:
+        if target.type is Type.NUMERIC:
+            return _numeric_literal(text)
         parsed = conversion.function(*(UTC,) * conversion.zoned, text)
     except SqlError as error:
         raise SqlError(error.state, error.message, site.location, error.hint) from None
@@ -178,6 +191,12 @@ def coerce_to_declared(value: Expression, column: Any, mode: Mode, site: Site) -
     is_input = is_literal(value) or value.type in (Type.UNKNOWN, Type.TEXT)
     is_exact = is_input or getattr(value, "precision", None) is not None
     value = coerce(value, target, mode, site)
+    if (
+        isinstance(value, Operation)
+        and value.name == _ROUNDED
+        and (mode is Mode.ASSIGNMENT or getattr(column, "digits", 0))
+    ):
+        raise too_many_digits(value.arguments[0].value)
     if not getattr(column, "digits", 0):
         return value
     fit = partial(fit_precision, column.digits, column.scale, is_exact=is_exact)

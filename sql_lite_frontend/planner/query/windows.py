@@ -6,6 +6,7 @@ gets a sort and a Window node, which appends the results of its calls.
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from itertools import count
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
@@ -41,7 +42,8 @@ class WindowPlanner:
     """A collector of the window calls of one SELECT, whose WINDOW clause is `definitions`.
 
     `bind_value` binds the expressions inside a call. `inputs` maps each of them to the field that will hold it, and
-    `results` lists the fields of the calls. A call is accepted only while `allowed` is set.
+    `results` lists the fields of the calls. A call is accepted only while `allowed` is set. With `repeats_volatile`,
+    each aggregate evaluates a volatile argument for itself.
     """
 
     def __init__(
@@ -57,6 +59,7 @@ class WindowPlanner:
         self.inputs: dict[Expression, Field] = {}
         self.results: list[Field] = []
         self.allowed = True
+        self.repeats_volatile = False
         for name, window in definitions:
             if name in self._named:
                 raise SqlError("42P20", f"window {name} is defined more than once", window.location)
@@ -89,6 +92,15 @@ class WindowPlanner:
         fields: dict[Expression, Field] = {each: known.setdefault(call, each) for call, each in calls.items()}
         self.results += fields.values()
         return nodes.substitute(result, fields.get)
+
+    def as_key(self, output: Expression) -> Expression:
+        """Return the field of a volatile output if a window partitions or sorts by it, or else the output."""
+        field = self.inputs.get(output) if nodes.is_volatile(output) else None
+        if not any(field in (*partition, *(each.field for each in order)) for partition, order in self._windows):
+            return output
+        assert field is not None, "a key of a window is a field"
+        self.results.append(field)
+        return field
 
     def attach(self, source: Any, rebind: Callable[[Expression], Expression]) -> Any:
         """Return `source` with the results of all calls. `rebind` rewrites each input over the fields of `source`."""
@@ -194,6 +206,9 @@ class WindowPlanner:
 
         def bind_argument(node: Any) -> Expression:
             value = self._bind_value(node)
+            if self.repeats_volatile and nodes.is_volatile(value) and not call.order_by:
+                copies = (nodes.distinct_copy(value, number) for number in count())
+                value = next(each for each in copies if each not in self.inputs)
             return self._input(value) if nodes.referenced_fields(value) or nodes.is_volatile(value) else value
 
         binder = AggregateBinder(ClauseBinder(self._context, Scope(), bind_argument))

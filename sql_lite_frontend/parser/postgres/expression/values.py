@@ -18,7 +18,7 @@ INT4_MIN, INT4_MAX = -(1 << 31), (1 << 31) - 1
 _INTEGER = re.compile(r"-?(?:[0-9]{1,19}|(?P<prefixed>0[xob][0-9a-f]{1,128}))", re.IGNORECASE)
 
 
-def _constant(translator: "Translator", fields: Node) -> ast.Constant:
+def _constant(translator: "Translator", fields: Node) -> ast.Constant | ast.Cast:
     location = translator.location(fields)
     if "ival" in fields:
         return ast.Constant(fields["ival"].get("ival", 0), Type.INTEGER, location, "INT4")
@@ -33,7 +33,7 @@ def _constant(translator: "Translator", fields: Node) -> ast.Constant:
     return ast.Constant(None, Type.NULL, location)
 
 
-def number(text: str, location: int) -> ast.Constant:
+def number(text: str, location: int) -> ast.Constant | ast.Cast:
     """Return a numeric literal in the narrowest of integer, bigint and numeric. Raises 22003."""
     text = text.replace("_", "")
     if match := _INTEGER.fullmatch(text):
@@ -43,8 +43,8 @@ def number(text: str, location: int) -> ast.Constant:
         text = str(value)
     try:
         return ast.Constant(exact_numeric(Decimal(text)), Type.NUMERIC, location)
-    except SqlError as error:
-        raise SqlError(error.state, error.message, location, error.hint) from None
+    except SqlError:  # The binder decides whether it can be rounded.
+        return ast.Cast(ast.Constant(text, Type.UNKNOWN, location), Type.NUMERIC, location, dialect=POSTGRES)
     except InvalidOperation:
         raise SqlError("22003", f"{text[:40]} is out of range for type numeric", location) from None
 

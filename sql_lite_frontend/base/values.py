@@ -104,11 +104,16 @@ def normalize_numeric(value: Decimal) -> Decimal:
 
 
 def exact_numeric(value: Decimal) -> Decimal:
-    """Normalize a number that a client sent. Raises 22003 if that changes it and leaves fewer than `EXACT_PLACES`."""
+    """Normalize a number that a client sent. Raises 22003 if it `loses_digits`."""
     result = normalize_numeric(value)
-    if result.adjusted() >= NUMERIC_DIGITS_MAX - EXACT_PLACES and result != value:
+    if loses_digits(value, result):
         raise too_many_digits(value)
     return result
+
+
+def loses_digits(value: Decimal, rounded: Decimal) -> bool:
+    """Return whether rounding to 38 digits has changed a number, and has left it fewer than `EXACT_PLACES`."""
+    return rounded.adjusted() >= NUMERIC_DIGITS_MAX - EXACT_PLACES and rounded != value
 
 
 def too_many_digits(value: Decimal) -> SqlError:

@@ -6,7 +6,10 @@ groups. In a backtracking engine, each quantifier decides for itself.
 
 import re
 from collections.abc import Iterator
-from typing import Protocol
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from regex import Match, Pattern
 
 BRACKETS = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*+\]"
 TOKEN = re.compile(
@@ -69,25 +72,17 @@ def _first(preferences: list[bool | None]) -> bool | None:
     return next((each for each in preferences if each is not None), None)
 
 
-class _Pattern(Protocol):
-    """The methods of a compiled pattern of the `regex` library that are used here."""
-
-    def search(self, text: str, start: int, /, *, timeout: float) -> re.Match[str] | None: ...
-    def match(self, text: str, start: int, end: int, /, *, timeout: float) -> re.Match[str] | None: ...
-    def fullmatch(self, text: str, start: int, end: int, /, *, timeout: float) -> re.Match[str] | None: ...
-
-
 class ShortestMatcher:
     """A pattern that prefers the shortest match. Its `lazy` form finds the extent, and its `exact` form the groups.
 
     A match is shortened by hiding the rest of the text, which is not possible for a pattern that `looks_ahead`.
     """
 
-    def __init__(self, exact: _Pattern, lazy: _Pattern, looks_ahead: bool) -> None:
+    def __init__(self, exact: "Pattern[str]", lazy: "Pattern[str]", looks_ahead: bool) -> None:
         self._exact, self._lazy = exact, lazy
         self._looks_ahead = looks_ahead
 
-    def finditer(self, text: str, position: int, timeout: float) -> Iterator[re.Match[str]]:
+    def finditer(self, text: str, position: int, timeout: float) -> Iterator["Match[str]"]:
         """Yield the matches from `position` on. Raises `TimeoutError` if one search takes more than `timeout`."""
         while position <= len(text) and (match := self._lazy.search(text, position, timeout=timeout)):
             start, end = match.span()

@@ -191,13 +191,10 @@ def coerce_to_declared(value: Expression, column: Any, mode: Mode, site: Site) -
     is_input = is_literal(value) or value.type in (Type.UNKNOWN, Type.TEXT)
     is_exact = is_input or getattr(value, "precision", None) is not None
     value = coerce(value, target, mode, site)
-    if (
-        isinstance(value, Operation)
-        and value.name == _ROUNDED
-        and (mode is Mode.ASSIGNMENT or getattr(column, "digits", 0))
-    ):
+    digits: int = getattr(column, "digits", 0)
+    if isinstance(value, Operation) and value.name == _ROUNDED and (digits or mode is Mode.ASSIGNMENT):
         raise too_many_digits(value.arguments[0].value)
-    if not getattr(column, "digits", 0):
+    if not digits:
         return value
     fit = partial(fit_precision, column.digits, column.scale, is_exact=is_exact)
     name = f"fit_{column.digits}_{column.scale}"

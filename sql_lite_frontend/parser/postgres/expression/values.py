@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PARAMETERS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, exact_numeric
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, loses_digits, normalize_numeric
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import POSTGRES, SCHEMAS, Node, call, rule, unsupported
 
@@ -42,11 +42,12 @@ def number(text: str, location: int) -> ast.Constant | ast.Cast:
             return ast.Constant(value, Type.INTEGER, location, "INT4" if INT4_MIN <= value <= INT4_MAX else "")
         text = str(value)
     try:
-        return ast.Constant(exact_numeric(Decimal(text)), Type.NUMERIC, location)
-    except SqlError:  # The binder decides whether it can be rounded.
-        return ast.Cast(ast.Constant(text, Type.UNKNOWN, location), Type.NUMERIC, location, dialect=POSTGRES)
-    except InvalidOperation:
+        rounded = normalize_numeric(Decimal(text))
+    except (SqlError, InvalidOperation):
         raise SqlError("22003", f"{text[:40]} is out of range for type numeric", location) from None
+    if loses_digits(Decimal(text), rounded):  # The binder decides whether that is allowed.
+        return ast.Cast(ast.Constant(text, Type.UNKNOWN, location), Type.NUMERIC, location, dialect=POSTGRES)
+    return ast.Constant(rounded, Type.NUMERIC, location)
 
 
 def _parameter(translator: "Translator", fields: Node) -> ast.Parameter:

@@ -46,8 +46,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
-    "regex": ("sql_lite_frontend/functions/postgres/patterns.py",),
     "greenlet": ("argosy/gateway/postgres/preemption.py",),
+    "regex": ("sql_lite_frontend/functions/postgres/patterns.py", "sql_lite_frontend/functions/postgres/greediness.py"),
     "sqlglot": (
         "sql_lite_frontend/parser/parser.py",
         "sql_lite_frontend/parser/conversion.py",

@@ -240,6 +240,8 @@ class Tag:
     LEASE_GRANTED: Final = 223
     LEASE_EXISTS: Final = 224
     LEASE_STATUS: Final = 225
+    CHECKPOINT_LEASES: Final = 560
+    RESUME_LEASES: Final = 561
 
     # txn/watch/messages.py
     CHANGES_REQUEST: Final = 230

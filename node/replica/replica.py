@@ -379,7 +379,8 @@ class Replica:
             self.unpark(LEADER_KNOWN_TOKEN)
         if leader_term and not self.leader_term and raft.can_serve and self.machine is not None:
             self.leader_term = raft.term
-            self.machine.on_become_leader(raft.term)
+            assert raft.leader_state is not None, "only a leader can serve"
+            self.machine.on_become_leader(raft.term, raft.log.term(raft.leader_state.term_start_index - 1) or 0)
             self.store.observer.on_leadership_changed(self, raft.term, True)
             self.unpark(LEADER_READY_TOKEN)
 

@@ -7,6 +7,7 @@ changes that split, merge and GC commands apply.
 """
 
 from collections.abc import Callable, Hashable, Sequence
+from math import inf
 from struct import Struct, unpack_from
 from typing import Any, Final, NamedTuple
 
@@ -89,6 +90,10 @@ class LeaderObserver:
     def on_lead(self, machine: "RangeStateMachine") -> None:
         """Note that a leader begins to serve its span: after an election, a change of the span, or a freeze."""
 
+    def now(self) -> float:
+        """Return the time on the node's clock. Applied rows and replies must not depend on it."""
+        return inf
+
 
 NO_OBSERVER: Final = LeaderObserver()
 
@@ -108,6 +113,7 @@ class RangeStateMachine:
       merge at a time.
     - `closed_state` is (range version, closed timestamp). For the range at that version, all writes at or below the
       timestamp are applied here, and no leader will accept another (`txn/requests/follower_read.py`).
+    - `ttl_checkpoints` holds the lease deadlines that this replica has noted (`txn/leases/checkpoints.py`), or None.
     """
 
     __slots__ = (
@@ -137,6 +143,7 @@ class RangeStateMachine:
         "request_count",
         "safe_point",
         "start",
+        "ttl_checkpoints",
     )
 
     def __init__(
@@ -177,6 +184,7 @@ class RangeStateMachine:
         self._persisted_size = self.mvcc.size
         self._on_span_changed()
         self.closed_state = (0, 0)
+        self.ttl_checkpoints: object = None
 
     def _on_span_changed(self) -> None:
         """Mark the state as changed, and discard what was derived from the previous span."""
@@ -270,12 +278,12 @@ class RangeStateMachine:
 
     # -- leadership ----------------------------------------------------------------------------------------------------
 
-    def on_become_leader(self, term: int) -> None:
+    def on_become_leader(self, term: int, previous_term: int = 0) -> None:
         """Create the leader state, after an entry of the new term has been applied (rule L1).
 
         Reads are served at once. Writes wait until the low-water mark is set (rule L2).
         """
-        leader_state = RangeLeaderState()
+        leader_state = RangeLeaderState(term, previous_term)
         self.leader_state = leader_state
         self._background_tasks = [self._enable_writes(leader_state)]
         self.leader_observer.on_lead(self)

@@ -108,13 +108,16 @@ class RangeLeaderState:
         "low_water_mark",
         "merge_entries_in_flight",
         "parked",
+        "previous_term",
+        "term",
         "ttl_leases",
         "write_gates",
         "write_pauses",
         "writes_enabled",
     )
 
-    def __init__(self) -> None:
+    def __init__(self, term: int = 0, previous_term: int = 0) -> None:
+        self.term, self.previous_term = term, previous_term
         self.low_water_mark = 0
         self.merge_entries_in_flight = 0
         self.writes_enabled = False

@@ -1,18 +1,18 @@
-"""The background work of a leader that holds lease records: finding, expiring and cleaning up (rules E1, E4, E6)."""
+"""The background work of a leader that holds lease records: finding, expiring and cleaning up (E1, E4, E6, E8)."""
 
 from collections import deque
 from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep, Spawn
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Sleep, Spawn
 from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
 from argosy.ranges.routing.router import Router, write_timeout
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.cleanup import clean_up
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, record_id
-from argosy.txn.leases.requests import ExpireLeases
+from argosy.txn.leases.requests import CheckpointLeases, ExpireLeases
 from argosy.txn.leases.table import LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
@@ -21,6 +21,9 @@ SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.
 REAP_INTERVAL_SECONDS: Final = 0.05
 RETRY_SECONDS: Final = 0.5
+# A new leader waits this long before a first checkpoint. Most holders whose renewal was overdue need none by then.
+CHECKPOINT_DELAY_SECONDS: Final = 0.5
+CHECKPOINTS_IN_FLIGHT_MAX: Final = 8
 CLEANUPS_MAX: Final = 16  # concurrent cleanups per range
 
 
@@ -42,8 +45,12 @@ class LeaseKeeper(LeaderObserver):
         """The number of leases in the ranges that this node leads, including those that await cleanup."""
         return sum([len(table.entries) for table in self._tables if table.is_current])
 
+    def now(self) -> float:
+        """Return the time on the node's clock."""
+        return self._router.now()
+
     def on_lead(self, machine: RangeStateMachine) -> None:
-        """Start over in a range with a new leader or a new span, which gives each lease a full TTL (rule E2)."""
+        """Start over in a range with a new leader or a new span (rules E2 and E8)."""
         leader_state = machine.active_leader_state
         leader_state.ttl_leases = None
         first, last = _record_span(machine)
@@ -53,7 +60,7 @@ class LeaseKeeper(LeaderObserver):
         leader_state.ttl_leases = table
         self._tables = [*[each for each in self._tables if each.is_current], table]
         if next(_record_keys(machine, first, last), None) is not None:
-            machine.start_leader_task(_load_records(table))
+            machine.start_leader_task(_inherit(table))
 
     def _start_reaper(self, table: LeaseTable) -> None:
         if self._database is None:
@@ -69,6 +76,30 @@ def _record_span(machine: RangeStateMachine) -> tuple[bytes, bytes]:
 def _record_keys(machine: RangeStateMachine, first: bytes, last: bytes) -> Iterator[bytes]:
     for prefix, _, _ in machine.mvcc.scan_keys(encode_key(first), encode_key(last)):
         yield decode_key(prefix)
+
+
+def _inherit(table: LeaseTable) -> Coro[None]:
+    """Load the records, and checkpoint the leases that are not renewed meanwhile (rule E8).
+
+    Below cluster version 3 the node refuses the command, and each new leader gives a full TTL.
+    """
+    machine, had_checkpoints = table.machine, bool(table.inherited_deadlines)
+    yield from _load_records(table)
+    table.inherited_deadlines = {}
+    if len(machine.configuration.voters) < 2:
+        return  # No other replica could use a checkpoint.
+    if not had_checkpoints:
+        yield Sleep(CHECKPOINT_DELAY_SECONDS)
+    lease_ids = sorted([lease_id for lease_id, entry in table.entries.items() if entry.inherited])
+    size = LEASES_PER_MESSAGE_MAX
+    pages = [tuple(lease_ids[first : first + size]) for first in range(0, len(lease_ids), size)]
+    while pages and table.is_current:
+        term, version = machine.active_leader_state.term, machine.range_version
+        messages = [CheckpointLeases(page, term) for page in pages[:CHECKPOINTS_IN_FLIGHT_MAX]]
+        del pages[:CHECKPOINTS_IN_FLIGHT_MAX]
+        yield from Gather(
+            tuple([Send(LOCAL_NODE, machine.group_id, version, each, write_timeout(size)) for each in messages])
+        )
 
 
 def _load_records(table: LeaseTable) -> Coro[None]:

@@ -1,20 +1,24 @@
-"""The commands and queries of TTL leases, and their replies (rules E1, E2 and E4)."""
+"""The commands and queries of TTL leases, and their replies (rules E1, E2, E4 and E8)."""
 
 from collections.abc import Sequence
+from math import ceil
 from struct import pack
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import encode_key
+from argosy.ranges.routing.router import write_timeout
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.put import admit_put, apply_put
+from argosy.txn.leases.checkpoints import drop_checkpoint, record_checkpoints
 from argosy.txn.leases.records import (
     LEASE_ID_MAX,
     LEASES_PER_MESSAGE_MAX,
@@ -31,6 +35,7 @@ from argosy.txn.requests.put import batch_puts
 
 # The client that revokes a lease also cleans up. The leader waits this long, so that the two rarely conflict.
 REVOKER_GRACE_SECONDS = 1.0
+RESUME_RETRY_SECONDS = 0.1
 
 
 class LeaseIdInUse(BadInput):
@@ -129,6 +134,7 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
         is_repeat = machine.mvcc.find_commit_ts(key, self.txn_id, self.created_ts) > 0
         if not is_repeat and stored_record(machine, self.lease_id)[0] is not None:
             return ApplyResult(LeaseExists())
+        drop_checkpoint(machine, self.lease_id)
         result = apply_put(machine, self.txn_id, self.created_ts, key, record.pack(), commit_ts, request_ts)
         table = table_of(machine)
         if type(result.reply) is not Committed or table is None:  # Only the leader's reply is ever sent.
@@ -167,7 +173,7 @@ class KeepLeasesAlive(RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIV
         return _are_within(self.lease_ids, start, end)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Renew the leases, and answer once none of their records has an in-flight write.
+        """Renew the leases, and answer once none of them has an in-flight write of its record or a checkpoint.
 
         The renewal comes first, so that one lease that is being expired does not endanger the others.
         """
@@ -176,6 +182,12 @@ class KeepLeasesAlive(RangeQuery, Message, frozen=True, tag=Tag.KEEP_LEASES_ALIV
         if self.renew:
             for entry in filter(None, live):
                 entry.deadline = now + entry.ttl_ms / 1000
+                entry.inherited = False
+            held = tuple(
+                [each for each, entry in zip(self.lease_ids, live, strict=True) if entry and entry.checkpointed]
+            )
+            if held:
+                return Wait(("resume", held), _resume(machine, held))
         if in_flight:
             for key in map(record_range_key, self.lease_ids):
                 if key in in_flight:
@@ -255,6 +267,7 @@ class ExpireLeases(RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
         record, stored_version = stored_record(machine, lease_id)
         if record is None or record.expired or stored_version != version or machine.mvcc.get_intent(key) is not None:
             return
+        drop_checkpoint(machine, lease_id)
         expired = LeaseRecord(True, record.ttl_ms)
         txn_id = pack(">QQ", lease_id, commit_ts)  # Each expiry counts as a transaction of its own.
         machine.mvcc.put_version(encode_key(key), commit_ts, txn_id, expired.pack())
@@ -272,3 +285,83 @@ class ExpireLeases(RangeCommand, Message, frozen=True, tag=Tag.EXPIRE_LEASES):
         """Unregister the in-flight writes, and return the keys that have waiters."""
         writes = zip(map(record_range_key, self.lease_ids), key_commit_ts, strict=True)
         return [key for key, write_ts in writes if write_ts and leader_state.release_write(key, write_ts)]
+
+
+class CheckpointLeases(RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LEASES):
+    """A command by which the leader of `term` tells all replicas the deadlines of inherited leases (rule E8).
+
+    The entry header holds the remaining milliseconds of each lease, or 0 for one that is left alone. The reply is Done.
+    """
+
+    lease_ids: tuple[int, ...]
+    term: int
+    since: ClassVar[int] = 3
+    allowed_when_disk_full: ClassVar[bool] = True  # It writes no row.
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _require_valid_ids(self.lease_ids)
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all records are in [start, end)."""
+        return _are_within(self.lease_ids, start, end)
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Read the deadlines and hold back the keep-alives in one step. A lease gets one checkpoint in each term."""
+        if self.term != machine.active_leader_state.term:
+            return Answer(Done())
+        remaining_ms = []
+        for entry in map(_active_table(machine).entries.get, self.lease_ids):
+            if entry is None or entry.expired or not entry.inherited:
+                remaining_ms.append(0)
+            else:
+                entry.inherited, entry.checkpointed = False, True
+                remaining_ms.append(max(1, ceil((entry.deadline - now) * 1000)))
+        return machine.propose(request, 0, remaining_ms) if any(remaining_ms) else Answer(Done())
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Note the deadlines."""
+        record_checkpoints(machine, self.term, self.lease_ids, key_commit_ts)
+        return ApplyResult(Done())
+
+
+class ResumeLeases(RangeCommand, Message, frozen=True, tag=Tag.RESUME_LEASES):
+    """A command that ends the checkpoints of leases, so that they can be renewed (rule E8). The reply is Done."""
+
+    lease_ids: tuple[int, ...]
+    since: ClassVar[int] = 3
+    allowed_when_disk_full: ClassVar[bool] = True  # It writes no row.
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _require_valid_ids(self.lease_ids)
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all records are in [start, end)."""
+        return _are_within(self.lease_ids, start, end)
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Propose the command. No checkpoint of these leases may follow it in this term."""
+        for entry in filter(None, map(_active_table(machine).find, self.lease_ids)):
+            entry.inherited = False
+        return machine.propose(request)
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Forget the deadlines."""
+        table = table_of(machine)
+        for lease_id in self.lease_ids:
+            drop_checkpoint(machine, lease_id)
+            if table is not None and lease_id in table.entries:
+                table.entries[lease_id].checkpointed = False
+        return ApplyResult(Done())
+
+
+def _resume(machine: RangeStateMachine, lease_ids: tuple[int, ...]) -> Coro[None]:
+    """Ask this leader once to end the checkpoints. The waiting keep-alive is evaluated again afterwards."""
+    message, timeout = ResumeLeases(lease_ids), write_timeout(len(lease_ids))
+    if type((yield Send(LOCAL_NODE, machine.group_id, machine.range_version, message, timeout))) is not Done:
+        yield Sleep(RESUME_RETRY_SECONDS)

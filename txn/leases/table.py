@@ -9,6 +9,7 @@ from typing import Final
 from argosy.ranges.base.keys import VERSION_SUFFIX, encode_key, version_commit_ts
 from argosy.ranges.state.mvcc import VERSION_VALUE
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.leases.checkpoints import NEW_LEADER_GRACE_SECONDS, take_inherited
 from argosy.txn.leases.records import LeaseRecord, record_range_key, unpack_record
 
 HEAP_SLACK: Final = 64  # The heap is rebuilt when it has this many items more than twice the number of leases.
@@ -27,20 +28,23 @@ class LeaseCounters:
 class LeaseEntry:
     """A leader's knowledge of one lease. An expired lease keeps its entry until it has been cleaned up."""
 
-    __slots__ = ("deadline", "due_at", "expired", "ttl_ms")
+    __slots__ = ("checkpointed", "deadline", "due_at", "expired", "inherited", "ttl_ms")
 
     def __init__(self, record: LeaseRecord, deadline: float) -> None:
         self.expired = record.expired
         self.ttl_ms = record.ttl_ms
         self.deadline = deadline
         self.due_at = inf  # when the reaper looks at the lease next
+        self.inherited = False  # This leader has found the lease, and has neither renewed nor checkpointed it.
+        self.checkpointed = False  # A keep-alive must first end the checkpoint of this term (rule E8).
 
 
 class LeaseTable:
     """The leases of one range, for one leadership term and one span.
 
     1. An entry is live only if the record is. The commands that write records update the table when they are applied.
-    2. A record may lack an entry, until the reaper's scan or a request finds it. It then gets a full TTL (rule E2).
+    2. A record may lack an entry, until the reaper's scan or a request finds it. It then gets a full TTL (rule E2),
+       or what a checkpoint of the previous leader has left of that (rule E8).
     3. A keep-alive changes only `deadline`. The heap is ordered by `due_at`, which is corrected when it is reached, so
        the cost of a keep-alive does not grow with the number of leases.
     4. `wake_reaper` is called whenever there is work and `has_reaper` is false.
@@ -59,6 +63,7 @@ class LeaseTable:
         self.rate_error = rate_error
         self.counters = counters
         self.entries: dict[int, LeaseEntry] = {}
+        self.inherited_deadlines = take_inherited(machine)  # of the leases that have no entry yet
         self.has_reaper = False
         self._wake_reaper = wake_reaper
         self._heap: list[tuple[float, int]] = []
@@ -73,9 +78,9 @@ class LeaseTable:
         """The earliest time at which `pop_due` may return a lease."""
         return self._heap[0][0] if self._heap else inf
 
-    def add(self, lease_id: int, record: LeaseRecord) -> LeaseEntry:
-        """Start a full TTL for a live record, or schedule the cleanup of an expired one."""
-        entry = self.entries[lease_id] = LeaseEntry(record, self.now() + record.ttl_ms / 1000)
+    def add(self, lease_id: int, record: LeaseRecord, limit: float = inf) -> LeaseEntry:
+        """Start a TTL for a live record, which ends no later than `limit`, or schedule an expired one's cleanup."""
+        entry = self.entries[lease_id] = LeaseEntry(record, min(self.now() + record.ttl_ms / 1000, limit))
         self.schedule(lease_id, entry, self.now() if record.expired else entry.deadline)
         return entry
 
@@ -85,7 +90,12 @@ class LeaseTable:
         if entry is not None:
             return entry
         record, _ = stored_record(self.machine, lease_id)
-        return None if record is None else self.add(lease_id, record)
+        if record is None:
+            return None
+        limit = max(self.inherited_deadlines.pop(lease_id, inf), self.now() + NEW_LEADER_GRACE_SECONDS)
+        entry = self.add(lease_id, record, limit)
+        entry.inherited = True
+        return entry
 
     def schedule(self, lease_id: int, entry: LeaseEntry, at: float) -> None:
         """Make a lease due at the time `at`, in place of any earlier choice."""

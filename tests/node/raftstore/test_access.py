@@ -69,6 +69,7 @@ CLIENT_REQUESTS = {
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
+    *("CheckpointLeases", "ResumeLeases"),
     *(
         "JoinCluster",
         "NodeHeartbeat",

@@ -11,7 +11,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.txn.leases import cleanup
+from argosy.txn.leases import cleanup, reaper, table
 from argosy.txn.leases import client as client_module
 from argosy.txn.leases.attachments import commit_expiring
 from argosy.txn.leases.client import lease_client
@@ -106,6 +106,74 @@ def test_a_new_leader_starts_a_full_ttl(cluster, db):
     assert "a" in db
     cluster.run_for(5)
     assert "a" not in db
+
+
+def replace_leader(cluster, how):
+    """Make another node lead the only range."""
+    cluster.run_for(1.5)  # A node that has just restarted cannot lead.
+    old = cluster.leader("a")
+    if how == "crash":
+        cluster.crash(old)
+    else:
+        replicas = range_replicas(cluster)
+        leader = next(each for each in replicas if each.leader_term)
+        assert leader.transfer_leadership(next(each for each in replicas if each is not leader).replica_id) is None
+        cluster._get_node(old).request_step()
+    assert cluster._ready_cluster.advance(10, lambda: cluster.leader("a") not in (None, old))
+    if how == "crash":
+        cluster.restart(old)
+
+
+@pytest.mark.parametrize("how", ["crash", "transfer"])
+def test_further_leaders_do_not_extend_the_ttl_again(cluster, db, how):
+    db.put("a", "1", lease=db.lease(20, keep_alive=False))
+    kept, started_at = db.lease(20), cluster.now
+    db.put("kept", "1", lease=kept)
+    while "a" in db:
+        assert cluster.now - started_at < 40
+        replace_leader(cluster, how)
+        cluster.run_for(2.5)
+    assert cluster.now - started_at > 20
+    assert "kept" in db and kept.remaining > 0
+
+
+def test_a_renewal_after_a_checkpoint_holds_under_the_next_leader(cluster, db):
+    lease = db.lease(20, keep_alive=False)
+    db.put("a", "1", lease=lease)
+    replace_leader(cluster, "transfer")
+    cluster.run_for(15)
+    assert all(each.machine.ttl_checkpoints for each in range_replicas(cluster))
+    lease.keep_alive()
+    replace_leader(cluster, "crash")
+    cluster.run_for(lease.remaining)
+    assert "a" in db
+
+
+def test_a_checkpoint_is_void_after_a_leader_that_did_not_know_it(cluster, db, monkeypatch):
+    lease = db.lease(20, keep_alive=False)
+    db.put("a", "1", lease=lease)
+    replace_leader(cluster, "transfer")
+    cluster.run_for(15)
+    monkeypatch.setattr(reaper, "CHECKPOINT_DELAY_SECONDS", 1000.0)
+    with monkeypatch.context() as patched:
+        patched.setattr(table, "take_inherited", lambda machine: {})
+        replace_leader(cluster, "transfer")
+        lease.keep_alive()
+    replace_leader(cluster, "crash")
+    cluster.run_for(lease.remaining)
+    assert "a" in db
+
+
+def test_a_holder_can_renew_after_an_outage_that_outlasts_the_checkpoint(cluster, db):
+    lease = db.lease(10, keep_alive=False)
+    replace_leader(cluster, "transfer")
+    cluster.run_for(2)
+    cluster.partition(*[{node} for node in cluster.nodes])
+    cluster.crash(cluster.leader("a"))
+    cluster.run_for(20)
+    cluster.heal()
+    lease.keep_alive()
+    assert lease.remaining > 0
 
 
 def test_a_partitioned_holder_runs_out_of_time_before_it_learns_of_the_expiry(cluster, db):

@@ -152,7 +152,8 @@ def connect(
     Use the result directly and call its `close`, or enter it using `with` or `async with`. Under a running event loop,
     the connection is made only when it is entered or first used. A forked child connects again by itself.
 
-    - `timeout` is the limit in seconds for connecting, and for each operation.
+    - `timeout` is the limit in seconds for connecting, and for each operation. Connecting keeps trying while nothing
+      listens at the addresses, and fails at once if a handshake is rejected.
     - `tls_dir` is a directory with the cluster's CA certificate and this client's certificate and key.
     - `reads="nearest"` sends reads, including those in transactions, to the node that was reached first if it has a
       replica of the range. That replica checks with the leader before it answers. The data is just as fresh and the
@@ -165,7 +166,7 @@ def connect(
 
     nearest, timeout, tls_dir = is_nearest(reads), check_timeout(timeout), _absolute(tls_dir)
     seeds = _join_addresses(addresses)
-    return _client_handle(lambda: ClusterConnection(seeds, tls_dir, nearest=nearest, timeout=timeout))
+    return _client_handle(lambda: ClusterConnection(seeds, tls_dir, nearest=nearest, timeout=timeout, waits=True))
 
 
 def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:

@@ -51,7 +51,8 @@ class ClusterConnection:
     """A `Client` with its transport and clock. It is not thread-safe.
 
     1. The client's effects are performed in the step that produced them.
-    2. `connect_failed` is true from when every seed address has refused until the first node answers.
+    2. `connect_failed` is true from when every seed address has refused until the first node answers. With `waits`,
+       it is true only if a process has also rejected the handshake, because a node may yet start at a closed port.
     3. The class implements `Drivable` (`node/drivers/blocking.py`), so threads drive it as they drive a node.
        `stop_reason` is set once a step has been interrupted or the connection has been closed.
     4. With several seeds, the client gets no connection until they are known to lead to one cluster
@@ -65,6 +66,7 @@ class ClusterConnection:
         cert_name: str = "client",
         nearest: bool = False,
         timeout: float | None = None,
+        waits: bool = False,
     ) -> None:
         """Prepare a connection. `timeout` replaces the default limits of the first reply and of each operation.
 
@@ -84,7 +86,8 @@ class ClusterConnection:
         self.dial_failures: dict[int, str] = {}  # failure reasons by connection id, until a node answers
         self._seed_check: SeedCheck | None = None
         self._needs_seed_check = len(seeds) > 1
-        self._all_refused = False
+        self._waits = waits
+        self._all_refused = self._was_rejected = False
         self._ever_connected = False
         self.stop_reason: str | None = None
         self.write_inline = False
@@ -102,11 +105,14 @@ class ClusterConnection:
     def step(self, events: Sequence[Any]) -> None:
         """Pass transport events to the client and perform its effects."""
         now, transport = self.clock.now(), self.transport
+        if not self._ever_connected:
+            self._was_rejected |= any(type(event) is Disconnected and event.rejected for event in events)
         if self._seed_check is not None:
             events = self._seed_check.filter(events, now)
             self._all_refused = self._seed_check.failed
             if self._seed_check.finished:
-                self._seed_check = None
+                # If no seed has answered, the next attempt must compare their clusters again.
+                self._seed_check, self._needs_seed_check = None, self._waits and self._all_refused
         elif not self._ever_connected and len(self._seeds) == 1:
             self._all_refused = self._all_refused or any(type(event) is Disconnected for event in events)
         if not self._ever_connected:
@@ -176,8 +182,9 @@ class ClusterConnection:
 
     @property
     def connect_failed(self) -> bool:
-        """Whether every seed address has failed and no node has ever answered."""
-        return not self._ever_connected and self._all_refused
+        """Whether every seed address has failed and no node has ever answered, and waiting is of no use."""
+        is_final = not self._waits or self._was_rejected or self.conflict is not None
+        return not self._ever_connected and self._all_refused and is_final
 
     @property
     def conflict(self) -> str | None:

@@ -6,6 +6,7 @@ codec.py          the `Message` base class, and the MessagePack and CBOR encodin
 permissions.py    the declarations of who may send a request, and user names
 coroutine.py      generator-based coroutines that wait for replies and timers
 clock.py          the node's monotonic clock, and wall time
+pauses.py         margins for timeouts, from the observed pauses of a process
 files.py          portable sync, preallocation and atomic replacement of files
 child_process.py  starting and stopping a node's child processes
 fork.py           release of inherited resources in a forked child

@@ -182,6 +182,8 @@ class CoroutineRunner:
        called just before a wait ends without a reply.
     6. A coroutine whose signal is set resumes in the next `step`. An owner that can resume it sooner sets `on_woken`,
        which gets the id to pass to `resume_woken` once no coroutine is running.
+    7. `margin(node)` extends the timeouts of the requests to a node that is short of CPU (node/base/pauses.py).
+       Otherwise its replies would keep arriving just after their callers have given up.
     """
 
     def __init__(
@@ -201,6 +203,7 @@ class CoroutineRunner:
         self.on_no_reply: Callable[[int], None] = lambda request_id: None
         self.on_woken: Callable[[int], None] = lambda wait_id: None
         self.on_background_done: DoneCallback = _raise_on_error  # for a coroutine that has no `done` of its own
+        self.margin: Callable[[int], float] = lambda node: 0.0
         self.last_wait_id = 0  # The id of the latest wait, which is also the number of waits so far.
         self.now = 0.0
         self.wake_at = inf  # The time at which `step` is due, or inf if nothing waits.
@@ -237,9 +240,11 @@ class CoroutineRunner:
                 self._resume(sleeper[0], sleeper[1], self._end_wait(wait_id) if self._signal_waits else None)
             elif wait_id in self._waiting:
                 _, _, node, seconds, deadline = self._waiting[wait_id]
-                due = min(
-                    max(self._busy_until.get(node, 0.0), self._timeout_starts.get(wait_id, 0.0)) + seconds, deadline
-                )
+                start = max(self._busy_until.get(node, 0.0), self._timeout_starts.get(wait_id, 0.0))
+                margin = self.margin(node)
+                if margin:
+                    start = max(start, deadline - BUSY_SECONDS_MAX - seconds + margin)
+                due = min(start + seconds, deadline)
                 if due > now:
                     heapq.heappush(timers, (due, wait_id))
                 else:

@@ -17,6 +17,7 @@ This module implements the node-level parts of the protocol:
 - It grants nothing just after a restart (rule P6), or to a node that has not heard from this one recently (rule P7).
 - It compares checksums of the quiesced groups with each peer (rule Z3).
 - After a pause of this process, it lets queued messages arrive before it withdraws support (rule Z7).
+- It measures the pauses of this node and of its peers, and waits longer for nodes that are short of CPU (rule Z8).
 
 The rules and their safety argument are in docs/internals/lease-protocol.md.
 """
@@ -27,6 +28,7 @@ from math import inf
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import NodeSettings
+from argosy.node.base.pauses import MARGIN_FACTOR, PauseMeter
 from argosy.node.liveness.quiesced_set import QuiescedSet
 from argosy.node.protocol.tags import Tag
 from argosy.node.raft.lease import SupportTable
@@ -114,6 +116,7 @@ class _Peer:
     query_id: int = 0  # The id of the outstanding GetQuiesced, or 0.
     queried_checksums: tuple[int, int] = (0, 0)  # The (peer, local) checksums that caused that query.
     accepted_checksums: tuple[int, int] = (0, 0)  # Differing checksums for which a query found no mismatched group.
+    delays: PauseMeter = field(default_factory=PauseMeter)  # The times that the peer's grants took to arrive.
 
 
 class SupportManager:
@@ -154,6 +157,8 @@ class SupportManager:
         self._epoch_counter = 0
         self._query_counter = 0
         self._ready = SupportReady()
+        self._pauses = PauseMeter()
+        self._is_periodic = False  # The last tick has scheduled another, so a late one shows a pause.
 
     def set_peers(self, nodes: Iterable[int]) -> None:
         """Set the nodes to request support from, which are those that share a group with this node."""
@@ -175,20 +180,39 @@ class SupportManager:
         paused = now - self._last_tick_at > self._duration / 2 and bool(self._peers)
         self._last_tick_at = now
         if now >= self._next_request_at:
+            self._update_margins(now)
             self._next_request_at = now + self._interval
             for node in self._request_targets:
                 self._request_support(node, now)
+        self._is_periodic = bool(self._request_targets)
         if paused:  # Requests that arrived during the pause may still be unread.
             self.wake_at = now + PAUSE_GRACE_SECONDS
             return
         self.wake_at = self._next_request_at if self._request_targets else inf
+        table = self._table
         for node, peer in self._peers.items():
-            if peer.supporting_until <= now:
+            if peer.supporting_until + table.own_margin <= now:
                 self._withdraw(node, peer)
-            if peer.supported_until <= now:
+            margin = table.margins.get(node, 0.0)
+            if peer.supported_until + margin <= now:
                 peer.supported_until = inf
                 self._ready.inputs.append(SupportExpired(node))
-            self.wake_at = min(self.wake_at, peer.supporting_until, peer.supported_until)
+            self.wake_at = min(self.wake_at, peer.supporting_until + table.own_margin, peer.supported_until + margin)
+
+    def _update_margins(self, now: float) -> None:
+        """Record how late this tick is, and derive the margins from the recent pauses (rule Z8).
+
+        The margin of a peer whose expiry has been reported stays as it is, so only a grant makes the peer live again.
+        """
+        table = self._table
+        if self._is_periodic:
+            self._pauses.record(now, now - self._next_request_at)
+        table.own_margin = longest = self._pauses.margin(now)
+        for node, peer in self._peers.items():
+            if peer.supported_until < inf:
+                table.margins[node] = max(table.own_margin, peer.delays.margin(now))
+                longest = max(longest, table.margins[node])
+        table.expected_pause = longest / MARGIN_FACTOR
 
     def receive(self, source: int, message: SupportMessage, now: float) -> None:
         """Handle a support message from another node."""
@@ -238,7 +262,7 @@ class SupportManager:
         """Return whether the request echoes a recent time of this node's own clock (rule P7)."""
         return (
             request.echo_incarnation == self.incarnation
-            and 0.0 <= now - request.echo_sent_at <= ECHO_AGE_FACTOR * self._duration
+            and 0.0 <= now - request.echo_sent_at <= ECHO_AGE_FACTOR * self._duration + self._table.own_margin
         )
 
     def _withdraw(self, node: int, peer: _Peer) -> None:
@@ -261,24 +285,23 @@ class SupportManager:
     def on_grant(self, source: int, grant: SupportGrant, now: float) -> None:
         """Record a grant, counted from the request's send time (rule P4).
 
-        Groups are notified only if the epoch is new or the previous grant had expired.
+        A grant that has expired on its way gives no lease, but within the margin it shows that the peer is live (rule
+        Z8). Groups are notified only if the epoch is new or the peer was not live.
         """
-        peer = self._peer(source)
+        peer, table = self._peer(source), self._table
         until = grant.request_sent_at + self._lease_seconds
-        if (
-            grant.requester_incarnation != self.incarnation
-            or not grant.request_sent_at <= peer.last_requested_at
-            or until <= now
-        ):
+        if grant.requester_incarnation != self.incarnation or not grant.request_sent_at <= peer.last_requested_at:
             return
-        supported_by = self._table.supported_by
-        epoch, expires_at = supported_by.get(source, (0, -inf))
-        if grant.support_epoch < epoch:
-            return  # The grant is from an earlier epoch.
-        self._table.record_grant(source, grant.support_epoch, until)
-        peer.supported_until = supported_by[source][1]
-        self.wake_at = min(self.wake_at, until)
-        if expires_at <= now or grant.support_epoch != epoch:
+        peer.delays.record(now, now - grant.request_sent_at)
+        margin = max(table.own_margin, peer.delays.margin(now))
+        epoch, was_live = table.supported_by.get(source, (0, -inf))[0], table.is_live(source, now)
+        if until + margin <= now or grant.support_epoch < epoch:
+            return  # The grant is too old, or from an earlier epoch.
+        table.record_grant(source, grant.support_epoch, until)
+        table.margins[source] = margin
+        peer.supported_until = table.supported_by[source][1]
+        self.wake_at = min(self.wake_at, until + margin)
+        if not was_live or grant.support_epoch != epoch:
             self._ready.inputs.append(SupportGranted(source, grant.support_epoch))
 
     # -- quiescence --------------------------------------------------------------------------------------------------

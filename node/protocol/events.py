@@ -80,10 +80,14 @@ class Connected:
 
 @dataclass(frozen=True, slots=True)
 class Disconnected:
-    """A closed connection or, if `conn_id` is -1, a failed dial to `node`."""
+    """A closed connection or, if `conn_id` is -1, a failed dial to `node`.
+
+    `rejected` means that a process accepted the dial's connection, and then ended the handshake.
+    """
 
     conn_id: int
     node: int = 0
+    rejected: bool = field(default=False, compare=False)
 
 
 class Frame(FastStruct):

@@ -278,9 +278,9 @@ class Raft:
             self.reset_election_timer()
 
     def reset_election_timer(self) -> None:
-        """Restart the election timer with a new random timeout (paper 5.2)."""
+        """Restart the election timer with a new random timeout (paper 5.2) that allows for slow voters (rule Z8)."""
         self.campaign_scheduled = False
-        self.election_timeout = self.settings.election_seconds_min * (1.0 + self.rng())
+        self.election_timeout = (self.settings.election_seconds_min + self.support.expected_pause) * (1.0 + self.rng())
         self.deadline = self.now + self.election_timeout
 
     def push_configuration(self, index: int, configuration: Configuration) -> None:

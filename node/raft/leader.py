@@ -273,7 +273,7 @@ def _is_reachable(raft: "Raft", leader: LeaderState, member: Member) -> bool:
     if progress is None:
         return True
     if raft.settings.support:
-        return raft.support.is_supported_by(member.node, raft.now)
+        return raft.support.is_live(member.node, raft.now)
     return progress.missed_heartbeats <= raft.settings.missed_heartbeats_max
 
 
@@ -295,7 +295,7 @@ def on_transfer(raft: "Raft", event: TransferLeadership) -> str | None:
         return f"replica {event.target} is unreachable, or has just restarted and cannot lead yet"
     unquiesce(raft, leader)
     leader.transferee, leader.timeout_now_sent = event.target, False
-    leader.transfer_deadline = raft.now + raft.settings.transfer_seconds
+    leader.transfer_deadline = raft.now + raft.settings.transfer_seconds + 2 * raft.support.expected_pause
     send_timeout_now(raft, leader)
     return None
 

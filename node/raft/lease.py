@@ -35,9 +35,20 @@ class SupportTable:
 
     1. `supporting` holds a node exactly while this node supports it. Acknowledgements to that node carry the epoch.
     2. A node never reuses a support epoch, even after a restart.
+    3. The margins and `expected_pause` are 0 among healthy nodes. They only delay the reaction to a failure, and never
+       lengthen a lease (rule Z8).
     """
 
-    __slots__ = ("active_groups", "grace_until", "supported_by", "supporting", "version")
+    __slots__ = (
+        "active_groups",
+        "expected_pause",
+        "grace_until",
+        "margins",
+        "own_margin",
+        "supported_by",
+        "supporting",
+        "version",
+    )
 
     def __init__(self) -> None:
         self.supported_by: dict[int, tuple[int, float]] = {}  # Maps a node to (epoch, expiry time).
@@ -45,6 +56,9 @@ class SupportTable:
         self.version = 0  # Each grant increases this, which invalidates the cached leases.
         self.active_groups = 0  # The number of groups on this node that are not quiesced.
         self.grace_until = NEVER  # The end of any support that an earlier incarnation granted (rule P6).
+        self.own_margin = 0.0  # The seconds by which this node's own pauses lengthen its timeouts.
+        self.margins: dict[int, float] = {}  # Maps a node to the seconds for which it is live after its grant expires.
+        self.expected_pause = 0.0  # The length of a long pause of the slowest live node, which may be this one.
 
     def record_grant(self, node: int, epoch: int, until: float) -> None:
         """Record a grant from `node`. A late grant never restores an older epoch or shortens the current one."""
@@ -58,6 +72,10 @@ class SupportTable:
         """Return whether the latest grant from `node` is still valid."""
         grant = self.supported_by.get(node)
         return grant is not None and grant[1] > now
+
+    def is_live(self, node: int, now: float) -> bool:
+        """Return whether the latest grant from `node` is valid, or has expired within the node's margin (rule Z8)."""
+        return self.is_supported_by(node, now - self.margins.get(node, 0.0))
 
 
 def on_support_withdrawn(raft: "Raft", event: SupportWithdrawn) -> None:
@@ -132,15 +150,15 @@ def current_support_epoch(raft: "Raft") -> int:
 
 
 def has_quorum_support(raft: "Raft") -> bool:
-    """Return whether the nodes of a quorum support this node, which shows that they are reachable (rules Z5, Z6)."""
+    """Return whether the nodes of a quorum are live, and so reachable (rules Z5, Z6 and Z8)."""
     return has_quorum(raft.configuration, _support_predicate(raft))
 
 
 def _support_predicate(raft: "Raft") -> Callable[[Member], bool]:
-    supported_by, now, replica_id = raft.support.supported_by, raft.now, raft.replica_id
+    support, now, replica_id = raft.support, raft.now, raft.replica_id
 
     def is_supporting(member: Member) -> bool:
-        return member[0] == replica_id or (member[1] in supported_by and supported_by[member[1]][1] > now)
+        return member[0] == replica_id or support.is_live(member[1], now)
 
     return is_supporting
 

@@ -39,7 +39,7 @@ def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
         or not _is_idle(raft, leader)
     ):
         return False
-    live = [each for each in leader.followers if raft.support.is_supported_by(each.member.node, raft.now)]
+    live = [each for each in leader.followers if raft.support.is_live(each.member.node, raft.now)]
     if lease_until(raft) <= raft.now or any(not _is_caught_up(raft, each) for each in live):
         return False
     for progress in live:

@@ -16,8 +16,8 @@ from argosy.node.protocol.raft_codec import RaftRow
 from argosy.node.raftstore.proxy import wrap_for_proxy
 from argosy.node.replica.context import PeerConnections
 from argosy.node.transport.heartbeat import ALIVE, FailureDetector
+from argosy.node.transport.redial import RedialBackoff
 
-REDIAL_SECONDS = 0.2
 REPLY_BYTES_MAX = FRAME_BYTES_MAX - 64  # The frame also has to hold the request id.
 # A reply of this size gets a frame of its own, after the step's small replies, because the receiver can use nothing in
 # a frame until all of it has arrived.
@@ -36,7 +36,7 @@ class Outbox(PeerConnections):
        to it.
     """
 
-    def __init__(self, lookup_address: Callable[[int], str | None]) -> None:
+    def __init__(self, lookup_address: Callable[[int], str | None], rng: Callable[[], float] = float) -> None:
         super().__init__()
         self._lookup_address = lookup_address
         self.node_by_connection: dict[int, int] = {}
@@ -49,7 +49,8 @@ class Outbox(PeerConnections):
         self._awaiting_dial: dict[int, list[tuple[int, int, int, bytes]]] = {}
         self._dials: list[tuple[int, str]] = []
         self._disconnects: list[int] = []
-        self._last_dial_at: dict[int, float] = {}
+        self._last_dial: dict[int, tuple[float, str]] = {}  # The time and the address.
+        self._backoff = RedialBackoff(rng)
         # The time at which a node's connection closed, or its dial failed or became slow. Cleared when it connects.
         self._lost_since: dict[int, float] = {}
         self._heartbeats: dict[int, int] = {}  # The heartbeat payload to send, by connection.
@@ -91,19 +92,22 @@ class Outbox(PeerConnections):
         """Register a connection to a node, and send the requests that waited for it."""
         self.connection_by_node[node] = conn_id
         self.node_by_connection[conn_id] = node
-        self._last_dial_at.pop(node, None)
+        self._last_dial.pop(node, None)
+        self._backoff.reset(node)
         self._lost_since.pop(node, None)
         self._dial_slow_at.pop(node, None)
         waiting = self._awaiting_dial.pop(node, None)
         if waiting:
             self._requests.setdefault(node, []).extend(waiting)
 
-    def on_disconnected(self, conn_id: int, node: int, now: float) -> int:
+    def on_disconnected(self, conn_id: int, node: int, now: float, rejected: bool = False) -> int:
         """Handle a closed connection, or a failed dial (`conn_id` -1).
 
         Returns the node whose outstanding requests may have been lost, or 0 if there is none.
         """
-        if conn_id >= 0:
+        if conn_id < 0:
+            self._backoff.record_failure(node, rejected)
+        else:
             node = self.node_by_connection.pop(conn_id, 0)
             self._replies.pop(conn_id, None)
             self.detector.clear(conn_id)
@@ -196,11 +200,14 @@ class Outbox(PeerConnections):
         return conn_id is not None
 
     def dial(self, node: int, now: float) -> None:
-        """Ask the driver to dial a node, unless its address is unknown or it was dialled very recently."""
+        """Ask the driver to dial a node, unless its address is unknown or the next dial is not due yet."""
         address = self._lookup_address(node)
-        pause = DIAL_SLOW_SECONDS if node in self._awaiting_dial else REDIAL_SECONDS
-        if address is not None and now - self._last_dial_at.get(node, -inf) >= pause:
-            self._last_dial_at[node] = now
+        dialed_at, dialed_address = self._last_dial.get(node, (-inf, address))
+        if address != dialed_address:
+            self._backoff.reset(node)
+        pause = DIAL_SLOW_SECONDS if node in self._awaiting_dial else self._backoff.delay(node)
+        if address is not None and now - dialed_at >= pause:
+            self._last_dial[node] = now, address
             self._dials.append((node, address))
             self._awaiting_dial.setdefault(node, [])
             if node not in self._lost_since:

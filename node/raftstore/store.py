@@ -82,18 +82,20 @@ class Store(StoreContext):
         self.stop_reason: str | None = None
         # The address of another process that runs with this node id, if that is why the node stopped.
         self.superseded_by = ""
+        self.holds_lost_writes = False  # The node stopped because its leader lacks entries that are committed here.
         self.removed_from_cluster = False  # The node stopped because it was removed, not because of a failure.
         # Sees each reply to another process, once the node is monitored.
         self.on_reply: Callable[[Request, object], None] | None = None
         # Describes the node's gateway processes that do not serve. Heartbeats report them to the placement driver.
         self.gateway_problems: Callable[[], tuple[str, ...]] = tuple
-        self.outbox = Outbox(hooks.routes.address)
+        self.outbox = Outbox(hooks.routes.address, rng)
         self.admission = RequestAdmission()
         self.local_reader = LocalReader(self)
         self.coroutines = CoroutineRunner(self._send_request, self.local_reader.try_read)
         self.coroutines.now = now
         self.coroutines.on_woken = self._resume_woken
         self.liveness = ReplicaLiveness(self, self.outbox, now)
+        self.coroutines.margin, self.outbox.detector.margin = self.liveness.margin, self._connection_margin
         self.replicas = ReplicaManager(self, log_store, state, hooks, self.liveness, rng)
         self.snapshots = SnapshotManager(self, self.outbox, self.replicas, state, hooks)
         self._inbox: list[Request] = []
@@ -111,6 +113,10 @@ class Store(StoreContext):
         self.log_batcher = LogWriteBatcher(self)
         self._apply_queue: dict[Replica, None] = {}  # The replicas that have committed entries to apply.
         self.timers = ReplicaTimers(self.replicas.by_group.get)
+        self._recover()
+
+    def _recover(self) -> None:
+        """Load the replicas, and start watching the disks that hold them."""
         self.replicas.recover()
         monitors = self.replicas.disk_monitors
         if monitors:
@@ -130,6 +136,9 @@ class Store(StoreContext):
         if self.timers.earliest < earliest and (timer_at := self.timers.wake_at()) < earliest:
             earliest = timer_at
         return min(earliest, self.dispatcher.wake_at) if self.dispatcher.batched else earliest
+
+    def _connection_margin(self, conn_id: int) -> float:
+        return self.liveness.margin(self.outbox.node_by_connection.get(conn_id, 0))
 
     def write_stall_reason(self) -> str:
         """Return why this node rejects writes (a full or stalled disk), or an empty string if it accepts them."""
@@ -337,7 +346,7 @@ class Store(StoreContext):
             self.access.user_by_connection[event.conn_id] = event.user
 
     def _on_disconnected(self, event: Disconnected) -> None:
-        node = self.outbox.on_disconnected(event.conn_id, event.node, self.now)
+        node = self.outbox.on_disconnected(event.conn_id, event.node, self.now, event.rejected)
         if node:
             self.coroutines.on_disconnect(node)
         elif event.conn_id >= 0:

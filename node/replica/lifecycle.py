@@ -369,33 +369,37 @@ class ReplicaManager:
         """Discard the entries that the state store holds durably, except those that lagging followers still need.
 
         The retention budget is shared, so each group keeps less when more groups have lagging followers.
+
+        While nodes are starved, an active follower keeps entries too. It may soon be elected, and would otherwise have
+        to send snapshots to the replicas that lag, which starves the nodes further (rule Z8).
         """
         group_id, raft, index = replica.group_id, replica.raft, replica.flushed_index
         compact_index = index
         leader_state = raft.leader_state
         self._clear_lagging(group_id)
+        followers = () if leader_state is None else leader_state.followers
         if leader_state is not None:
-            compact_index = min([index, *[each.match for each in leader_state.followers]])
-            if compact_index < index:
-                store = self._store
-                is_live = any(
-                    raft.support.is_supported_by(each.member.node, store.now)
-                    for each in leader_state.followers
-                    if each.match < index
-                )
-                lagging = self._lagging[is_live]
-                factor = min(
-                    LIVE_FOLLOWER_RETENTION_FACTOR if is_live else 1, NODE_RETENTION_FACTOR / (len(lagging) + 1)
-                )
-                entries_in_budget = raft.log.count_within_bytes(index, int(factor * LOG_RETAINED_BYTES))
-                compact_index = max(
-                    compact_index, index - min(int(factor * store.settings.log_retained_entries), entries_in_budget)
-                )
-                if index - compact_index > raft.log.count_within_bytes(index, SMALL_LOG_BYTES):
-                    lagging[group_id] = None
+            compact_index = min([index, *[each.match for each in followers]])
+        elif raft.support.expected_pause and not raft.quiesced and self._has_room_for_logs():
+            compact_index = raft.log.offset
+        if compact_index < index:
+            store = self._store
+            is_live = any(raft.support.is_live(each.member.node, store.now) for each in followers if each.match < index)
+            lagging = self._lagging[is_live]
+            factor = min(LIVE_FOLLOWER_RETENTION_FACTOR if is_live else 1, NODE_RETENTION_FACTOR / (len(lagging) + 1))
+            entries_in_budget = raft.log.count_within_bytes(index, int(factor * LOG_RETAINED_BYTES))
+            compact_index = max(
+                compact_index, index - min(int(factor * store.settings.log_retained_entries), entries_in_budget)
+            )
+            if index - compact_index > raft.log.count_within_bytes(index, SMALL_LOG_BYTES):
+                lagging[group_id] = None
         if compact_index > raft.log.offset:
             raft.step(Compact(compact_index))
             self._log_store.compact(group_id, raft.log.offset)
+
+    def _has_room_for_logs(self) -> bool:
+        """Return whether the disk could hold the node's whole retention budget."""
+        return all(each.write_headroom >= NODE_RETENTION_FACTOR * LOG_RETAINED_BYTES for each in self._disk_monitors)
 
     def _clear_lagging(self, group_id: int) -> None:
         for groups in self._lagging.values():

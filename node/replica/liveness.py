@@ -68,6 +68,11 @@ class ReplicaLiveness:
             for message in messages:
                 self._support.receive(source, message, now)
 
+    def margin(self, node: int) -> float:
+        """Return the seconds by which to lengthen the timeout of a request to a node, or to this one (rule Z8)."""
+        table = self.table
+        return table.margins.get(node, 0.0) if table.is_live(node, self._store.now) else table.own_margin
+
     def tick(self) -> None:
         """Renew support, detect its expiry, and notify the affected replicas. This runs after a step's messages."""
         store = self._store
@@ -148,7 +153,7 @@ class ReplicaLiveness:
             node
             for nodes in self._groups_by_nodes
             for node in nodes
-            if node != own_node and not table.is_supported_by(node, now)
+            if node != own_node and not table.is_live(node, now)
         }
         groups: set[int] = set()
         missing_nodes: set[int] = set()

@@ -110,7 +110,7 @@ class SnapshotManager:
         ):
             outgoing = queue.popleft()
             replica = outgoing.replica
-            if store.settings.leases and not replica.raft.support.is_supported_by(node, store.now):
+            if store.settings.leases and not replica.raft.support.is_live(node, store.now):
                 # The node may be down, and other snapshots would queue behind its timeout.
                 self._report_sent(outgoing, None)
             elif self._is_still_leader(outgoing):

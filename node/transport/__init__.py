@@ -5,6 +5,7 @@ connection.py         the buffers and TLS state of one connection
 frame.py              the frame format and its decoder
 handshake.py          validation of handshakes, and the choice between duplicate connections
 heartbeat.py          detection of failed connections
+redial.py             the delays between dials to a node that does not answer
 sockets.py            sockets, their options and the selector
 local_socket.py       the Unix socket of a data directory, for clients on the same machine
 address.py            parsing of `host:port` addresses

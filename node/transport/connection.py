@@ -23,6 +23,7 @@ class Connection:
     """
 
     __slots__ = (
+        "address",
         "backlog",
         "conn_id",
         "connecting",
@@ -48,6 +49,7 @@ class Connection:
         self.conn_id = conn_id
         self.node = node
         self.outbound = outbound
+        self.address = ""  # The address that was dialed.
         self.deadline = deadline
         self.socket: Any = None
         self.endpoints: list[tuple[int, Any]] = []

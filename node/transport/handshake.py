@@ -15,6 +15,7 @@ NODE_KINDS = frozenset(
     (FrameKind.REQUESTS, FrameKind.REPLIES, FrameKind.RAFT, FrameKind.SUPPORT, FrameKind.SNAPSHOT, FrameKind.HEARTBEAT)
 )
 NOT_A_NODE_MESSAGE = "the certificate is not that of a node"
+STARTING_MESSAGE = "this node does not belong to a cluster yet; if it has just been started, try again"
 ALREADY_CONNECTED_MESSAGE = "these two nodes are already connected"
 
 
@@ -101,7 +102,7 @@ def allowed_kinds(local: Hello, remote: Hello) -> frozenset[int]:
 def _check_inbound(local: Hello, remote: Hello) -> str | None:
     """Return the reason to refuse a dialer. A misdirected dial would replace the existing connection to its node."""
     if not local.cluster:
-        return "this node does not belong to a cluster yet; if it has just been started, try again"
+        return STARTING_MESSAGE
     if remote.cluster != local.cluster and (remote.cluster or remote.role == PeerRole.NODE):
         return f"this node belongs to cluster {local.cluster.hex()}, not to {remote.cluster.hex()}"
     if remote.role == PeerRole.CLIENT:

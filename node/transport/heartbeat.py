@@ -10,9 +10,11 @@ incoming bytes is a missed heartbeat:
                    the kernel of a paused or busy peer still acknowledges, and a partition does not.
     CLOSE_AFTER    The connection is closed in any case. This covers TCP proxies, and systems without such a report.
 
-Beats are counted instead of seconds, so a pause of this process counts as one beat however long it lasts.
+Beats are counted instead of seconds, so a pause of this process counts as one beat however long it lasts. A peer
+that is known to pause becomes suspect later by its margin (node/base/pauses.py), because a detour would not help.
 """
 
+from collections.abc import Callable
 from math import inf
 from typing import Final, NamedTuple
 
@@ -55,6 +57,7 @@ class FailureDetector:
     def __init__(self) -> None:
         self.suspects: set[int] = set()
         self.wake_at = inf  # The time at which `tick` is due.
+        self.margin: Callable[[int], float] = lambda conn_id: 0.0
         self._missed: dict[int, int] = {}
         self._receiving: set[int] = set()
         self._probes: dict[int, _ProbeSeries] = {}
@@ -72,6 +75,11 @@ class FailureDetector:
             self.suspects.discard(conn_id)
         if self._receiving:
             self._receiving.discard(conn_id)
+
+    def unanswered_seconds(self, conn_id: int) -> float:
+        """Return for how long a connection's probes have had no answer, not counting the pauses of this process."""
+        missed = self._missed.get(conn_id, 0)
+        return (missed - PROBE_AFTER) * HEARTBEAT_INTERVAL_SECONDS if missed > PROBE_AFTER else 0.0
 
     def on_probe(self, conn_id: int, missed: int, now: float) -> None:
         """Record a probe from another node. If its count keeps rising despite the answers, the peer receives nothing.
@@ -119,7 +127,11 @@ class FailureDetector:
             if now - probes.latest_at > 2 * HEARTBEAT_INTERVAL_SECONDS
         ]:
             del self._probes[conn_id]
-        self.suspects = {conn_id for conn_id, missed in self._missed.items() if missed >= SUSPECT_AFTER}
+        self.suspects = {
+            conn_id
+            for conn_id, missed in self._missed.items()
+            if missed >= SUSPECT_AFTER and (missed - SUSPECT_AFTER) * HEARTBEAT_INTERVAL_SECONDS >= self.margin(conn_id)
+        }
         self.suspects.update([conn_id for conn_id in self._probes if self._is_one_way(conn_id)])
         self.wake_at = now + HEARTBEAT_INTERVAL_SECONDS if self._missed or self._probes else inf
         return heartbeats

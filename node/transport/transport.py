@@ -37,6 +37,7 @@ from argosy.node.transport.frame import encode_frame, encode_frames
 from argosy.node.transport.handshake import (
     ALREADY_CONNECTED_MESSAGE,
     NOT_A_NODE_MESSAGE,
+    STARTING_MESSAGE,
     allowed_kinds,
     check_handshake,
     decode_hello,
@@ -238,12 +239,17 @@ class Transport:
     def dial(self, node: int, address: str, now: float) -> int:
         """Start connecting to `node` (any node if 0 or less) at an address, and return the connection id.
 
-        Connected follows, or Disconnected(-1, node).
+        Connected follows, or Disconnected(-1, node). If the node has accepted an earlier dial and is slow to finish
+        its handshake, that dial stands in for this one, because a second handshake would only slow the node further.
         """
         self._now = now
         if node > 0:
+            for other in self._handshaking.values():
+                if (other.node, other.address) == (node, address) and not other.connecting and now < other.deadline:
+                    return other.conn_id
             self._abandon_dials(node, keep=1)
         conn = self._new_connection(node, outbound=True)
+        conn.address = address
 
         def resolved(endpoints: list[Endpoint] | str) -> None:
             self._resolved.append((conn.conn_id, endpoints))
@@ -529,10 +535,13 @@ class Transport:
             self._events.append(Disconnected(conn_id, node))
         elif conn.endpoints and node not in self._by_node:
             retry = self._connections[conn_id] = self._handshaking[conn_id] = Connection(conn_id, node, True, 0.0)
-            retry.endpoints = conn.endpoints
+            retry.address, retry.endpoints = conn.address, conn.endpoints
             self._connect(retry, reason)
         elif conn.outbound and node not in self._by_node:
-            self._events.append(Disconnected(-1, node))
+            # A node that is starting will soon serve a client, but it is not the peer that another node has dialed.
+            is_early = reason.endswith(STARTING_MESSAGE) and self._hello().role == PeerRole.CLIENT
+            rejected = not conn.connecting and self._now < conn.deadline and not is_early
+            self._events.append(Disconnected(-1, node, rejected))
 
     def _remove(self, conn: Connection) -> None:
         sock, conn.socket, conn.established = conn.socket, None, False

@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import argosy
@@ -16,7 +17,7 @@ from argosy.node.storage.disk.data_dir import has_peers
 from argosy.runtime import remote
 from argosy.runtime.attach import attach_connection, is_running
 from argosy.runtime.entry import MEMORY_PATH
-from argosy.txn.protocol.config import RETENTION_SECONDS
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, RETENTION_SECONDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +40,9 @@ class Target:
         Without `collect`, a node that this opens removes no old versions.
         """
         if self.data is None:
-            with _advice_if_refused(), argosy.connect(self.address, tls_dir=self.tls_dir) as database:
+            # Unlike `argosy.connect`, a command does not wait for a node to start.
+            connect = partial(remote.ClusterConnection, self.address, self.tls_dir, timeout=OPERATION_TIMEOUT_SECONDS)
+            with _advice_if_refused(), remote.connect_blocking(connect) as database:
                 yield database
             return
         directory = _node_directory(self.data)

@@ -1,4 +1,4 @@
-"""Node faults: crashes at various points, pauses, clock drift, lost disks, permanent failures and joins."""
+"""Node faults: crashes at various points, pauses, starvation, clock drift, lost disks, permanent failures and joins."""
 
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send
 from argosy.node.protocol.messages import ChangeMembers, Done
@@ -12,6 +12,8 @@ from argosy.testing.sim.cluster import SimNode
 DOWN_SECONDS = (0.05, 4.0)
 PAUSED_SECONDS = (0.05, 2.0)
 FROZEN_SECONDS = (0.5, 10.0)  # longer than any lease
+STARVED_SECONDS = (3.0, 15.0)
+STARVED_PAUSE_SECONDS = (0.2, 1.0)  # the mean pause of a starved node
 POWER_CUT_DELAY_SECONDS = (0.1, 0.8)  # how long the disks are slow before the power cut
 # The delay from an intent to the crash. It is short enough to interrupt a multi-range commit.
 INTENT_CRASH_DELAY_SECONDS = (0.0, 0.008)
@@ -178,6 +180,16 @@ def _pause(context: FaultContext, duration_range: tuple[float, float]) -> str:
     return f"{node} is paused for {seconds:.2f} s"
 
 
+def starve(context: FaultContext) -> str:
+    """Leave some or all nodes a tenth of a core, in random slices."""
+    rng, live = context.rng, context.cluster.live_nodes()
+    nodes = rng.sample(live, rng.choice((rng.randint(1, len(live)), len(live))))
+    seconds, mean_pause = rng.uniform(*STARVED_SECONDS), rng.uniform(*STARVED_PAUSE_SECONDS)
+    for node in nodes:
+        node.stepper.starve(seconds, mean_pause, rng)
+    return f"{' '.join(map(str, nodes))} are starved for {seconds:.2f} s, with pauses of about {mean_pause:.2f} s"
+
+
 def drift_clocks(context: FaultContext) -> str:
     """Set the clock rates of two nodes to opposite ends of the allowed range."""
     error = context.cluster.world.clock_rate_error
@@ -225,6 +237,7 @@ FAULTS = {
     "power cut": (2, power_cut),
     "pause": (3, pause),
     "freeze": (1, long_pause),
+    "starve": (1, starve),
     "drift": (2, drift_clocks),
     "lose disk": (1, lose_disk),
     "death": (1, kill_permanently),

@@ -66,7 +66,7 @@ RETAINED_WHEN_IDLE = {
         (
             "Outbox.connection_by_node",
             "Outbox.node_by_connection",
-            "Outbox._last_dial_at",
+            "Outbox._last_dial",
             "Outbox._lost_since",
             "SupportManager._peers",
         ),
@@ -81,6 +81,7 @@ RETAINED_WHEN_IDLE = {
         ),
         "the contents of node heartbeats",
     ),
+    "CatalogLeaderState._pauses": "the recent pauses of each node",
     "CatalogLeaderState._latest_heartbeat": "a number for each node",
     **dict.fromkeys(
         ("CatalogLeaderState._silent_since", "ClusterCatalog.inherited_silence"), "nodes that send no heartbeats"

@@ -321,6 +321,7 @@ class SimCluster:
                 None,
             )
             node.disk.free_bytes, node.disk.failing_operation = DISK_CAPACITY_BYTES, ""
+            node.stepper.end_starvation()
             if node.start_count:
                 node.restart()
 

@@ -144,6 +144,7 @@ class SimWorld:
 
 
 STEP_SECONDS = 0.0007  # the duration of a step, which determines how many events the next step receives
+STARVED_CPU_SHARE = 0.1
 ROUNDING_SECONDS = 1e-6
 CLOCK_OFFSET_SECONDS = 1000.0  # Clocks start at a random time below this.
 
@@ -174,6 +175,7 @@ class ProcessStepper:
         self._busy_until = 0.0  # the end of the current step or pause
         # The cost of each Raft message received or sent, to model a process that is short of CPU.
         self.seconds_per_message = 0.0
+        self._starved_until = 0.0
         self._next_step_at = inf
         self._timers = [inf]
         self._wake_at_local = inf  # the wakeup that the port requested in its last step, on its own clock
@@ -193,6 +195,23 @@ class ProcessStepper:
     def pause(self, seconds: float) -> None:
         """Take no steps for `seconds`. Events that arrive meanwhile wait."""
         self._busy_until = max(self._busy_until, self._world.now + seconds)
+
+    def starve(self, seconds: float, mean_pause: float, rng: Random) -> None:
+        """Run in short slices between random pauses for `seconds`, as on an overloaded host."""
+        world = self._world
+        until = self._starved_until = world.now + seconds
+
+        def pause_again() -> None:
+            if world.now < until == self._starved_until:
+                pause = min(rng.expovariate(1 / mean_pause), until - world.now)
+                self.pause(pause)
+                world.call_later(pause / (1 - STARVED_CPU_SHARE), pause_again)
+
+        pause_again()
+
+    def end_starvation(self) -> None:
+        """Begin no further pause."""
+        self._starved_until = 0.0
 
     def set_clock_rate(self, rate: float) -> None:
         """Change the clock's rate, without changing its current time."""

@@ -7,10 +7,16 @@ of suspect nodes carries over to the next leader.
 from collections.abc import Callable, Iterable
 
 from argosy.node.base.intern import Interner
+from argosy.node.base.pauses import PauseMeter
 from argosy.node.protocol.messages import DropReplica
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
 from argosy.ranges.placement.metadata.format import NodeRecord
-from argosy.ranges.placement.protocol.config import LEADER_STALL_SECONDS, REPLACED_SHOWN_MAX, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.config import (
+    LEADER_STALL_SECONDS,
+    NODE_HEARTBEAT_SECONDS,
+    REPLACED_SHOWN_MAX,
+    SUSPECT_SECONDS,
+)
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat
 from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.connectivity import Connectivity
@@ -48,6 +54,7 @@ class CatalogLeaderState:
         self._inherited_silence = dict(silent_seconds)  # consumed by the first step
         self._silent_since: dict[int, float] = {}  # start of the inherited silence of nodes not yet heard from
         self._last_heard: dict[int, float] = {}
+        self._pauses: dict[int, PauseMeter] = {}  # node -> the time by which its heartbeats were late
         self._latest_heartbeat: dict[int, tuple[int, int]] = {}  # node -> (incarnation, sequence number)
         self.write_stall_reasons: dict[int, str] = {}  # node -> reason for rejecting writes
         self._replicas_by_group: dict[int, tuple[tuple[int, int], ...]] = {}  # group id -> (node, replica id) pairs
@@ -60,6 +67,10 @@ class CatalogLeaderState:
 
     def record_heartbeat(self, node: int, now: float, write_stall_reason: str) -> None:
         """Record that a node is alive, and its reason for rejecting writes (empty if it accepts them)."""
+        # Twice the interval allows for the round trip of a distant node.
+        late_seconds = now - self._last_heard.get(node, now) - 2 * NODE_HEARTBEAT_SECONDS
+        if late_seconds > 0:
+            self._pauses.setdefault(node, PauseMeter()).record(now, late_seconds)
         self._last_heard[node] = now
         self._inherited_silence.pop(node, None)
         self._silent_since.pop(node, None)
@@ -71,6 +82,7 @@ class CatalogLeaderState:
     def on_node_changed(self, row: NodeRecord) -> None:
         """Bump the address list version after a node record changed, and discard the state of a removed node."""
         self.address_version += 1
+        self._pauses.pop(row.node, None)  # The node may have restarted, which is not a pause.
         if row.state == "removed":
             for table in (
                 self._last_heard,
@@ -117,6 +129,7 @@ class CatalogLeaderState:
             self.silent_seconds(node, now),
             self.write_stall_reasons.get(node, ""),
             linked,
+            node in self._pauses and self._pauses[node].margin(now) > 0,
         )
 
     def silent_seconds(self, node: int, now: float) -> float:

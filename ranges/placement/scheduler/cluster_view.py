@@ -40,7 +40,8 @@ class NodeView:
     """A node as the scheduler sees it.
 
     `silent_seconds` is the time since its last heartbeat. `connected` is False if there is no connection to the node,
-    which reveals a stopped process sooner than silence does.
+    which reveals a stopped process sooner than silence does. `starved` is True if its recent heartbeats were
+    repeatedly late, as those of a node that is short of CPU are.
     """
 
     node: int
@@ -49,6 +50,7 @@ class NodeView:
     silent_seconds: float
     write_stall_reason: str = ""
     connected: bool = True
+    starved: bool = False
 
 
 class ClusterView:

@@ -137,7 +137,7 @@ def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
 def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
     """Transfer leaderships to voters with fewer leaders while the counts differ by more than the tolerance."""
     counts = projection.leaders
-    tolerance = _tolerance(counts, projection.targets, LEADER_TOLERANCE_PERCENT)
+    tolerance = _tolerance(counts, projection.steady, LEADER_TOLERANCE_PERCENT)
     moved = True
     while moved:
         moved = False
@@ -273,7 +273,7 @@ def _tolerance(counts: Counter[int], nodes: list[int], percent: int) -> int:
 def _next_balance_operator(projection: ProjectedView) -> Operator | None:
     counts, nodes = (
         projection.replicas,
-        [node for node in projection.targets if not projection.cluster_view.is_slow(node)],
+        [node for node in projection.steady if not projection.cluster_view.is_slow(node)],
     )
     tolerance = _tolerance(counts, nodes, REPLICA_TOLERANCE_PERCENT)
     fullest_first = sorted(nodes, key=lambda node: (-counts[node], node))
@@ -312,7 +312,7 @@ def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operat
     The third node's count stays the same, so the pair of transfers has the effect of a direct one.
     """
     counts, by_leader = projection.leaders, projection.index.by_leader
-    nodes = sorted(projection.targets, key=lambda node: (-counts[node], node))
+    nodes = sorted(projection.steady, key=lambda node: (-counts[node], node))
     if not nodes or counts[nodes[0]] - counts[nodes[-1]] <= tolerance:
         return
     pairs = (pair for pair in product(nodes, reversed(nodes)) if counts[pair[0]] - counts[pair[1]] > tolerance)
@@ -339,12 +339,12 @@ def _transferable_range(projection: ProjectedView, leader: int, node: int) -> tu
 def _leader_transfer_pairs(projection: ProjectedView, tolerance: int) -> list[tuple[int, int]]:
     """Return the (leader, other voter) node pairs whose leader counts exceed the tolerance, widest gap first."""
     counts = projection.leaders
-    min_count = min([counts[node] for node in projection.targets], default=0)
-    leaders = [node for node in projection.targets if counts[node] - min_count > tolerance]
+    min_count = min([counts[node] for node in projection.steady], default=0)
+    leaders = [node for node in projection.steady if counts[node] - min_count > tolerance]
     choices = [
         (counts[node] - counts[leader], leader, node)
         for leader in leaders
-        for node in projection.targets
+        for node in projection.steady
         if counts[leader] - counts[node] > tolerance and (leader, node) in projection.index.by_leader
     ]
     return [(leader, node) for _, leader, node in sorted(choices)]

@@ -34,7 +34,8 @@ class ProjectedView:
     """A cluster view in which the operators planned so far in this round count as done.
 
     `staying` holds the nodes that may keep their replicas, `targets` those that may receive replicas and leaders, and
-    `reserved` the groups that get no further operator in this round.
+    `reserved` the groups that get no further operator in this round. Only the `steady` targets, which are not starved,
+    take part in evening out counts. A starved node would soon lose its leaders again, and snapshots add to its load.
     """
 
     def __init__(self, cluster_view: ClusterView) -> None:
@@ -52,6 +53,7 @@ class ProjectedView:
         self.draining = [view.node for view in views if view.state == "draining"]
         writable = [view for view in not_dead if view.state == "up" and not view.write_stall_reason]
         self.targets = [view.node for view in writable if view.node in self._responsive]
+        self.steady = [node for node in self.targets if not cluster_view.nodes[node].starved]
         self.index = cluster_view.index
         self._counts = self.index.counts.copy()
         self.replicas, self.leaders = self._counts.replicas, self._counts.leaders

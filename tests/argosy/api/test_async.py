@@ -135,7 +135,7 @@ async def test_data_directory_cannot_be_opened_twice(tmp_path):
 @on_each_loop
 async def test_connect_fails_if_no_node_answers():
     with pytest.raises(AddressError, match="no node answers"):
-        async with argosy.connect(f"127.0.0.1:{free_ports(1)[0]}"):
+        async with argosy.connect(f"127.0.0.1:{free_ports(1)[0]}", timeout=0.3):
             pass
 
 

@@ -3,12 +3,15 @@
 import os
 import signal
 import threading
+import time
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import argosy
 from argosy.bench.harness.processes import free_ports
+from argosy.cli.support import target
 from argosy.node.base.coroutine import Sleep
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.drivers.blocking import BlockingDriver
@@ -35,10 +38,30 @@ def test_one_live_seed_is_enough(node):
     assert node["a"] == b"1"
 
 
-def test_connect_fails_when_all_seeds_are_dead():
-    addresses = ",".join(f"127.0.0.1:{port}" for port in free_ports(2))
-    with pytest.raises(AddressError, match=f"no node answers at {addresses}"), argosy.connect(addresses):
-        pass
+@pytest.mark.parametrize("count", [1, 2])
+def test_connect_fails_after_its_timeout_when_all_seeds_are_dead(count):
+    addresses, started_at = ",".join(f"127.0.0.1:{port}" for port in free_ports(count)), time.monotonic()
+    with pytest.raises(AddressError, match=f"no node answers at {addresses}: Connection refused"):
+        argosy.connect(addresses, timeout=0.5)
+    assert time.monotonic() - started_at >= 0.5
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_connect_waits_for_a_node_that_starts_later(tmp_path, monkeypatch, count):
+    addresses, refused = [f"127.0.0.1:{port}" for port in free_ports(count)], threading.Semaphore(0)
+    monkeypatch.setattr(ClusterConnection, "_on_transport_event", lambda *_, **__: refused.release())
+    with ThreadPoolExecutor(1) as pool:
+        connecting = pool.submit(argosy.connect, addresses, timeout=60)
+        assert all(refused.acquire(timeout=60) for _ in range(2 * count))
+        with argosy.open(tmp_path / "data", listen=addresses[-1]) as node, connecting.result() as db:
+            db["a"] = b"1"
+            assert node["a"] == b"1"
+
+
+def test_command_does_not_wait_for_a_node(monkeypatch):
+    monkeypatch.setattr(target, "OPERATION_TIMEOUT_SECONDS", 3600.0)
+    with pytest.raises(AddressError, match="name a running node"):
+        target.Target(f"127.0.0.1:{free_ports(1)[0]}", None, None).open_database().__enter__()
 
 
 def test_timeout_error_names_the_unreachable_nodes(monkeypatch):

@@ -404,3 +404,22 @@ def test_z3_unsolicited_group_list_is_ignored(pair: Pair) -> None:
     for query_id in (0, 1):
         member.support.receive(1, QuiescedResponse(query_id, ()), pair.clock(2))
         assert member.support.ready().inputs == []
+
+
+# -- starvation --------------------------------------------------------------------------------------------------
+
+
+def test_z8_starved_node_withdraws_later_but_counts_no_grant_for_longer(pair: Pair) -> None:
+    for _ in range(2):
+        pair.now += 1.2
+        pair.run(1.0)
+    table = pair.members[2].table
+    assert table.own_margin > 2.5
+    pair.cut = {(1, 2), (2, 1)}
+    pair.run(LEASE_SECONDS + 0.05)
+    assert not pair.is_supported(2, 1)
+    pair.run(1.5)
+    assert 1 in table.supporting and table.is_live(1, pair.clock(2))
+    pair.run(3.0)
+    assert 1 not in table.supporting and not table.is_live(1, pair.clock(2))
+    assert SupportExpired(1) in pair.members[2].inputs[-2:]

@@ -1,11 +1,16 @@
 """Batching of outgoing messages into frames, dialing, and proxying."""
 
+from itertools import pairwise
+from random import Random
+
 from argosy.node.base.codec import UINT_MAX, decode
 from argosy.node.base.config import DIAL_SLOW_SECONDS
 from argosy.node.protocol.events import Effects, FrameKind
-from argosy.node.raftstore.outbox import REDIAL_SECONDS, REPLY_BYTES_MAX, Outbox
+from argosy.node.raftstore.outbox import REPLY_BYTES_MAX, Outbox
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.frame import FrameDecoder, encode_frames
+from argosy.node.transport.redial import REDIAL_SECONDS
+from argosy.runtime.local_node import INCOMING_DIAL_WAIT_SECONDS
 
 ROW = (1, 2, 3, b"body")
 
@@ -132,3 +137,31 @@ def test_snapshot_chunks_are_sent_before_raft_messages():
     assert outbox.send_snapshot_chunk(2, (1, 2, 3, 0, b"rows", 0))
     assert [kind for _, kind, _ in drain(outbox).sends] == [FrameKind.SNAPSHOT, FrameKind.RAFT]
     assert not outbox.send_snapshot_chunk(3, (1, 2, 3, 0, b"rows", 0))
+
+
+def dial_times(outbox, start, seconds, rejected):
+    """Ask for a dial every 10 ms, and fail each one at once. Returns the times of the dials."""
+    times = []
+    for now in (start + step / 100 for step in range(100 * seconds)):
+        outbox.dial(2, now)
+        if drain(outbox).dials:
+            times.append(now)
+            outbox.on_disconnected(-1, 2, now, rejected)
+    return times
+
+
+def test_dials_back_off_with_jitter_and_furthest_if_they_are_rejected():
+    addresses = {2: "two:1"}
+    outbox = Outbox(addresses.get, Random(1).random)
+    gaps = [round(later - earlier, 2) for earlier, later in pairwise(dial_times(outbox, 0, 30, rejected=False))]
+    assert gaps[0] <= REDIAL_SECONDS + 0.01
+    assert all(0.4 < gap < INCOMING_DIAL_WAIT_SECONDS for gap in gaps[15:])
+    assert len(set(gaps[15:])) > 5
+    assert len(dial_times(outbox, 30, 10, rejected=True)) <= 5
+    assert len(dial_times(outbox, 40, 60, rejected=True)) <= 16
+    addresses[2] = "moved:1"
+    assert len(dial_times(outbox, 100, 1, rejected=False)) >= 4, "a new address starts afresh"
+    dial_times(outbox, 101, 20, rejected=True)
+    outbox.on_connected(2, 7)
+    outbox.on_disconnected(7, 2, 121.0)
+    assert len(dial_times(outbox, 121, 1, rejected=False)) >= 4, "so does a connection"

@@ -403,3 +403,17 @@ def test_connection_with_nothing_to_send_does_not_use_its_socket() -> None:
     assert not unconnected.write(0.0), "an empty outbox must not need a socket"
     assert isinstance(unconnected.decoder, FrameDecoder)
     assert PeerRole(2) is PeerRole.CLIENT
+
+
+def test_slow_handshake_is_not_repeated_and_its_end_counts_as_a_rejection(network: LoopbackNetwork) -> None:
+    client = network.add_endpoint(client_hello())
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        first = client.transport.dial(1, address, network.now)
+        with server.accept()[0]:
+            network.run_until(lambda: not client.transport._connections[first].connecting)
+            assert client.transport.dial(1, address, network.now) == first
+    network.run_until(lambda: client.events)
+    client.transport.dial(1, address, network.now)
+    network.run_until(lambda: len(client.events) == 2)
+    assert [each.rejected for each in client.events] == [True, False]

@@ -11,6 +11,7 @@ from argosy.node.base.codec import encode
 from argosy.node.base.config import DIAL_SLOW_SECONDS, PD_GROUP_ID
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
 from argosy.node.base.errors import Malformed
+from argosy.node.base.pauses import PauseMeter
 from argosy.node.protocol.events import (
     HEARTBEAT,
     REPLIES,
@@ -30,6 +31,7 @@ from argosy.node.raftstore.inbox import decode_replies
 from argosy.node.raftstore.proxy import RequestRow, wrap_for_proxy
 from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
+from argosy.node.transport.redial import REDIAL_SECONDS, RedialBackoff
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, TimestampsResponse
@@ -37,7 +39,6 @@ from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.connection.flow_control import SendWindows
 
-REDIAL_SECONDS = 0.2
 RELAY_REDIAL_SECONDS = 0.02  # A dial to a relay stays on this machine, and fails at once.
 DIAL_TIMEOUT_SECONDS = 5.0  # A dial that takes longer is repeated.
 SEED_TIMEOUT_SECONDS = 1.0  # If a seed has not answered after this long, the next seed is dialed too.
@@ -69,6 +70,7 @@ class Client:
        requests, on which other requests depend.
     8. With `via_relay`, the only seed is the client's relay, which proxies the requests for all other nodes. Such a
        client never dials another address, and so needs no certificate.
+    9. Requests to a node that has repeatedly been slow to answer heartbeats get longer timeouts.
     """
 
     def __init__(
@@ -77,7 +79,8 @@ class Client:
         self.cluster = cluster
         self._via_relay = via_relay
         self._relay_node = 0  # the relay's node id, once it has answered
-        self._redial_seconds = RELAY_REDIAL_SECONDS if via_relay else REDIAL_SECONDS
+        self._backoff = RedialBackoff(rng)
+        self._redial_at: dict[int, float] = {}  # the end of the delay after each node's last failed dial
         self.coroutines = CoroutineRunner(self._send)
         self.range_cache = RangeCache()
         self.router = Router(self.range_cache, rng, lambda: self.coroutines.now)
@@ -102,6 +105,8 @@ class Client:
         self._detector = FailureDetector()
         self._windows = SendWindows(self.coroutines, self._send_request, rng)
         self.coroutines.on_no_reply = self._windows.finish
+        self._pauses: dict[int, PauseMeter] = {}  # by connection
+        self.coroutines.margin, self._detector.margin = self._node_margin, self._connection_margin
 
     # -- Interface for callers ---------------------------------------------------------------------------------------
 
@@ -198,12 +203,21 @@ class Client:
 
     def _on_frame(self, frame: Frame, effects: Effects) -> None:
         conn_id, kind, payload = frame.conn_id, frame.kind, frame.payload
+        if pause := self._detector.unanswered_seconds(conn_id):
+            self._pauses.setdefault(conn_id, PauseMeter()).record(self.coroutines.now, pause)
         self._detector.clear(conn_id)
         if kind != HEARTBEAT:
             self._on_replies(conn_id, kind, payload, effects)
         elif payload == RECEIVING:
             self.coroutines.note_busy(self._node_by_connection.get(conn_id, LOCAL_NODE))
         self._monitor(conn_id)
+
+    def _node_margin(self, node: int) -> float:
+        return self._connection_margin(self._connection_by_node.get(LOCAL_NODE if self._via_relay else node, -1))
+
+    def _connection_margin(self, conn_id: int) -> float:
+        pauses = self._pauses.get(conn_id)
+        return 0.0 if pauses is None else pauses.margin(self.coroutines.now)
 
     def _monitor(self, conn_id: int) -> None:
         """Keep monitoring a connection while replies are outstanding, because some requests take seconds."""
@@ -274,9 +288,10 @@ class Client:
         if self._via_relay:
             self._relay_node = hello.node
         self._connection_by_node.setdefault(LOCAL_NODE, conn_id)
-        self._next_dial_at.pop(hello.node, None)
-        self._next_dial_at.pop(SEED_NODE, None)
         for node in (hello.node, SEED_NODE):
+            self._next_dial_at.pop(node, None)
+            self._redial_at.pop(node, None)
+            self._backoff.reset(node)
             rows = self._awaiting_connection.pop(node, None)
             if rows:
                 self._outgoing.setdefault(conn_id, []).extend(rows)
@@ -286,12 +301,16 @@ class Client:
         self._disconnected.add(node)
         self._dial_slow_at.pop(node, None)
         self._detector.clear(event.conn_id)
+        self._pauses.pop(event.conn_id, None)
         if event.conn_id == -1:
             if node == SEED_NODE:
                 self._seed_dials = max(0, self._seed_dials - 1)
                 if self._seed_dials:
                     return  # Another seed may still answer the waiting requests.
-            self._next_dial_at[node] = self.coroutines.now + self._redial_seconds
+            # The next seed is another process, which the rejection of this one must not delay.
+            self._backoff.record_failure(node, event.rejected and (node != SEED_NODE or len(self._seeds) == 1))
+            delay = RELAY_REDIAL_SECONDS if self._via_relay else self._backoff.delay(node)
+            self._next_dial_at[node] = self._redial_at[node] = self.coroutines.now + delay
             self._unsent += self._awaiting_connection.pop(node, ())
             return
         self._pd_refresh_at = self.coroutines.now  # The node may have been replaced.
@@ -372,7 +391,9 @@ class Client:
         waiting = self._awaiting_connection.setdefault(node, [])
         if node in self._disconnected and self._proxy(node, row):  # The node is still redialed.
             return
-        if len(waiting) < WAITING_REQUESTS_MAX:
+        # A request that timed out while it waited for a distant dial would have an unknown outcome.
+        is_dial_near = self._redial_at.get(node, 0.0) <= self.coroutines.now + REDIAL_SECONDS
+        if is_dial_near and len(waiting) < WAITING_REQUESTS_MAX:
             waiting.append(row)
         else:
             self._unsent.append(row)

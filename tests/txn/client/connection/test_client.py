@@ -8,12 +8,12 @@ from argosy.node.protocol.events import Connected, Disconnected, Effects, Frame,
 from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS
+from argosy.node.transport.redial import REDIAL_SECONDS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
 from argosy.txn.client.connection.client import (
     DIAL_TIMEOUT_SECONDS,
     PD_REFRESH_SECONDS,
-    REDIAL_SECONDS,
     SEED_TIMEOUT_SECONDS,
     TIMESTAMP_BATCHES_MAX,
     Client,
@@ -404,3 +404,16 @@ def test_client_with_a_relay_proxies_through_it_and_dials_nothing_else():
     assert harness.outcomes == [(None, None)], "both requests are ambiguous at once"
     harness.send(1, 2)
     assert harness.step().dials == [(0, "relay")]
+
+
+def test_rejected_dials_back_off_and_requests_fail_definitely_meanwhile():
+    harness, dials = ClientHarness(), 0
+    harness.client.range_cache.update_addresses(ROUTES)
+    for _ in range(300):
+        harness.send(1, seconds=0.8)
+        if harness.step(after=0.1).dials:
+            dials += 1
+            harness.step(Disconnected(-1, 1, rejected=True))
+    assert 5 < dials < 15
+    assert len(harness.outcomes) > 290
+    assert set(harness.outcomes) == {(NotLeader(4, 0),)}, "no request times out while it waits for a dial"

@@ -40,7 +40,7 @@ from argosy.runtime.join import request_join
 from argosy.runtime.wiring import FIRST_NODE, bootstrap_data, build_store
 from argosy.txn.protocol.config import DEFAULT_RETENTION, Retention
 
-INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a missing peer several times within this period.
+INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a closed port within this period (node/transport/redial.py).
 OLD_ADDRESS_PROBE_SECONDS = 2.0  # timeout for a reply from this node's previous address
 UNINITIALIZED_HELLO = Hello(PeerRole.NODE, b"", 0, 0, "", ())  # The handshake of a node that has no identity yet.
 EMBEDDED_ADDRESS = "127.0.0.1:0"  # the placeholder address of a node that does not listen
@@ -82,6 +82,13 @@ def validate_options(options: NodeOptions) -> None:
 
 def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
     return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions)
+
+
+def _needs_address(directory: DataDir) -> DirectoryError:
+    return DirectoryError(
+        f"{directory.path} belongs to a node of a multi-node cluster and needs an address; set --listen "
+        "(listen=... in Python)"
+    )
 
 
 class LocalNode:
@@ -154,7 +161,6 @@ class LocalNode:
             assert directory.identity is not None, "a running node must have an identity"
             directory.write_identity(replace(directory.identity, routes=routes))
 
-        pd_members = stored.routes or ((stored.node, stored.address),)
         self.store: Store = build_store(
             self.identity,
             log_store,
@@ -163,16 +169,24 @@ class LocalNode:
             settings,
             clock.now(),
             wall_time,
-            pd_members,
+            stored.routes or ((stored.node, stored.address),),
             save_pd_members,
             options.retention,
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory),
         )
+        self._check_voters(options, directory)
         self._hello = self.store.hello
-        self._closers.append(lambda: self._record_superseding_address(directory))
+        self._closers.append(lambda: self._record_conflict(directory))
         self.event_loop.attach(self.store, log_store, state_store)
         self._closers.append(transport.disconnect_all)  # This runs first, because the flush can be slow.
+
+    def _check_voters(self, options: NodeOptions, directory: DataDir) -> None:
+        """Require an address if a replica has a voter on another node. The stored routes show that a little later."""
+        configurations = [replica.raft.configuration for replica in self.store.replicas.by_group.values()]
+        nodes = {voter.node for each in configurations for voter in each.voters + each.outgoing}
+        if options.listen is None and nodes - {self.identity.node}:
+            raise _needs_address(directory)
 
     def _listen(self, options: NodeOptions) -> None:
         transport = self.event_loop.transport
@@ -185,6 +199,7 @@ class LocalNode:
         directory = open_data_dir(Path(options.data_dir).absolute(), locked)  # The program may call chdir later.
         if locked is None:  # A lock from the caller is released last, so that the next owner finds the port free.
             self._closers.append(directory.close)
+        directory.check_no_lost_writes()
         return directory
 
     def _listen_local(self, directory: DataDir, options: NodeOptions) -> None:
@@ -210,10 +225,7 @@ class LocalNode:
         if (stored is None or not stored.cluster) and len(set(names)) < len(names):
             raise NodeError(f"each label can have only one value, got {', '.join(map('='.join, options.labels))}")
         if stored is not None and options.listen is None and any(node != stored.node for node, _ in stored.routes):
-            raise DirectoryError(
-                f"{directory.path} belongs to a node of a multi-node cluster and needs an address; set --listen "
-                "(listen=... in Python)"
-            )
+            raise _needs_address(directory)
         if stored is None and options.join is None:
             # No other node can know an ephemeral port.
             if options.listen is not None and parse_address(options.listen)[1]:
@@ -262,8 +274,11 @@ class LocalNode:
         if hello is not None and (hello.cluster, hello.node) == (stored.cluster, stored.node):
             raise DirectoryError(duplicate_node_message(stored.node, stored.address))
 
-    def _record_superseding_address(self, directory: DataDir) -> None:
-        """Store the address of the process that superseded this one, so that any restart probes it first."""
+    def _record_conflict(self, directory: DataDir) -> None:
+        """Store what a restart must know: that writes were lost, or the address of a process that superseded this."""
+        if self.store.holds_lost_writes:
+            with suppress(OSError):
+                directory.mark_lost_writes(self.store.stop_reason or "")
         if self.store.superseded_by and directory.identity is not None:
             with suppress(DirectoryError):  # The disk may be full.
                 directory.write_identity(replace(directory.identity, address=self.store.superseded_by))

@@ -9,6 +9,8 @@ its budget to its peers, and the leader checks every command against the budget 
 - All three kinds are paced. LMDB copies every page that a commit touches and reuses the old copy two commits later, so
   even a delete can need as much space as the rows that it removes. Small commits keep that need within the reserve.
 
+A leader does not wait for a follower that is full or was down. Such a follower takes its entries in portions.
+
 A command takes part by setting `row_count`. It sets `only_deletes` or `allowed_when_disk_full` to be of the second or
 third kind. While all disks have ample space, `DiskAdmission.active` is False and commands bypass this module.
 """
@@ -25,6 +27,7 @@ from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import Append
 from argosy.node.raft.quorum import has_quorum
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.replica import Replica
@@ -194,7 +197,7 @@ class DiskAdmission:
         return budget
 
     def _unapplied_bytes(self) -> int:
-        """Return the peak demand of the commands that were admitted here and are not applied yet."""
+        """Return the peak demand of the commands and Appends that were admitted here and are not applied yet."""
         store, total = self._store, 0
         for group_id in list(self._charged_groups):
             requests = list(self._dispatch.batched.get(group_id, ()))
@@ -203,9 +206,10 @@ class DiskAdmission:
                 requests += [request for _, request in replica.pending().unproposed]
                 for entry in replica.pending().proposed.values():
                     requests += entry.batch or (entry,)
-            if not requests:
+            appended = 0 if replica is None else _appended_peak(replica)
+            if not requests and not appended:
                 self._charged_groups.discard(group_id)
-            total += sum([demand.peak for demand in map(estimate_demand, requests) if demand is not None])
+            total += appended + sum([demand.peak for demand in map(estimate_demand, requests) if demand is not None])
         return total + sum(
             [
                 each.peak
@@ -238,6 +242,28 @@ class DiskAdmission:
         else:
             store.reply(request, reply)
         return True
+
+    def admit_append(self, group_id: int, append: Append) -> Append | None:
+        """Return the part of an Append for which a follower has room now, or None. The leader resends the rest.
+
+        A backlog that arrived all at once could take the last free blocks for the log. The log cannot use the free
+        pages of the state store, so not even deleting data would then let the node write again.
+        """
+        own_node = self._store.identity.node
+        budget = self._budgets.get(own_node)
+        if budget is None or budget.stalled or budget.delete_headroom >= SCARCE_BYTES or not append.entries:
+            return append
+        in_flight, count = budget.in_flight, 0
+        for entry in append.entries:
+            peak = WRITE_AMPLIFICATION * len(entry.body)
+            if in_flight > IDLE_IN_FLIGHT_BYTES and in_flight + peak > budget.delete_headroom // 4:
+                break
+            in_flight, count = in_flight + peak, count + 1
+        if not count:
+            return None
+        self._charged_groups.add(group_id)
+        self._budgets[own_node] = budget.replace(in_flight=in_flight)
+        return Append(append.term, append.prev, append.entries[:count], append.commit)
 
     def _retry_queue(self) -> Coro[None]:
         """Dispatch the queued commands again after a short pause, in their order of arrival."""
@@ -279,7 +305,7 @@ class DiskAdmission:
             return False
         if node in self._budgets and store.now - self._updated_at[node] < DISK_SPACE_POLL_SECONDS:
             return True  # A node that has just started sends reports before it gives support.
-        return not store.settings.leases or self._support.is_supported_by(node, store.now)
+        return not store.settings.leases or self._support.is_live(node, store.now)
 
     def _describe_full(self, nodes: Sequence[int], demand: DiskDemand) -> str:
         """Return the error text for a command that does not fit on these nodes."""
@@ -300,6 +326,17 @@ class DiskAdmission:
             budget = self._budgets.get(member.node)
             if budget is not None:
                 self._budgets[member.node] = budget.replace(in_flight=budget.in_flight + demand.peak)
+
+
+def _appended_peak(replica: Replica) -> int:
+    """Return the peak demand of a follower's unapplied entries, unless they only wait for the leader to commit them.
+
+    That commit may need further entries, which must not wait in turn.
+    """
+    raft, log = replica.raft, replica.raft.log
+    if not replica.is_follower or (log.stable == log.last_index and raft.applied >= raft.commit):
+        return 0
+    return WRITE_AMPLIFICATION * sum([len(entry.body) for entry in log.slice(raft.applied + 1, log.last_index)])
 
 
 def _is_low_on_space(budget: DiskReport) -> bool:

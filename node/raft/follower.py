@@ -70,6 +70,21 @@ def on_append(raft: "Raft", source: int, message: Append) -> None:
     )
 
 
+def contradicts_committed(raft: "Raft", message: Append | SnapshotOffer) -> bool:
+    """Return whether a leader's message shows that its log lacks an entry that this replica knows to be committed.
+
+    Raft rules that out (paper 5.4.3), unless voters have lost what they had synced. By the log matching property, it is
+    enough to compare the last committed entry that the message names.
+    """
+    index, term = message.prev if isinstance(message, Append) else message.base
+    if index > raft.commit or message.term < raft.term:
+        return False
+    if isinstance(message, Append) and (count := min(raft.commit - index, len(message.entries))):
+        index, term = index + count, message.entries[count - 1].term
+    own_term = raft.log.term(index)
+    return term > raft.log.base_term if own_term is None else term != own_term
+
+
 def _should_defer_commit(raft: "Raft", message: Append) -> bool:
     """Return whether to ignore an Append's commit index, so that several small commands are applied together.
 

@@ -16,6 +16,7 @@ from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPP
 from argosy.node.protocol.raft_codec import RaftRow, decode_raft_row, encode_raft_row
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import decode_request
+from argosy.node.raft.follower import contradicts_committed
 from argosy.node.raft.messages import (
     Append,
     AppendReply,
@@ -24,6 +25,7 @@ from argosy.node.raft.messages import (
     ProbeLeader,
     Quiesce,
     RaftMessage,
+    SnapshotOffer,
     SteppedDown,
 )
 from argosy.node.transport.frame import decode_payload
@@ -125,10 +127,11 @@ def _admit_requests(store: "Store", conn_id: int, payload: Any) -> Any:
 def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, int, RaftMessage]]) -> None:
     """Deliver Raft messages to their replicas.
 
-    While the memtable is overfull, Appends are dropped, except those of the placement driver. Their leaders resend
-    them.
+    While the memtable is overfull or the disk has no room, Appends are dropped, except those of the placement driver.
+    Their leaders resend them.
     """
-    memtable_full = store.state.load() >= FOLLOWER_LOAD_MAX
+    memtable_full, disk = store.state.load() >= FOLLOWER_LOAD_MAX, store.dispatcher.disk
+    is_limited = memtable_full or disk.active
     for group_id, source, target, message in rows:
         replica = store.replicas.get_or_create(group_id, target)
         if replica is None:
@@ -140,9 +143,17 @@ def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, 
             raft.now = store.now
             raft.receive(source, message)
             store.schedule_if_ready(replica)
-        elif not memtable_full or kind is not Append or group_id == PD_GROUP_ID:
+        else:
+            if is_limited and type(message) is Append and group_id != PD_GROUP_ID:
+                admitted = None if memtable_full else disk.admit_append(group_id, message)
+                if admitted is None:
+                    continue
+                message = admitted
             if kind in _COMMIT_WITHIN_ACKED and message.commit > raft.log.last_index:  # type: ignore[union-attr]
                 _stop_on_lost_entries(store, replica)
+                return
+            if (type(message) is Append or type(message) is SnapshotOffer) and contradicts_committed(raft, message):
+                _stop_on_lost_commit(store, replica, node)
                 return
             replica.pending().node_by_replica[source] = node  # A replica never moves to another node.
             store.schedule(replica)
@@ -159,6 +170,18 @@ def _stop_on_lost_entries(store: "Store", replica: "Replica") -> None:
         f"node {store.identity.node} stops: it has lost log entries that it acknowledged in group "
         f"{replica.group_id}. Its data directory is an older copy, or its disk has lost writes; "
         f"{RECOVERY_ADVICE}"
+    )
+
+
+def _stop_on_lost_commit(store: "Store", replica: "Replica", leader_node: int) -> None:
+    """Stop the node before a leader overwrites entries that were committed, of which this may be the only copy."""
+    store.holds_lost_writes = True
+    store.stop_reason = (
+        f"node {store.identity.node} stops: it holds committed writes of group {replica.group_id} that the leader on "
+        f"node {leader_node} lacks. Another node was put back to an old copy of its data directory, or its disk has "
+        "lost writes. Do not delete this data directory, even if `argosy status` shows a healthy cluster, because it "
+        "may hold the only copy of those writes. To read them, run `argosy recover` on a copy of it. To continue "
+        "without them, join a new node with an empty directory"
     )
 
 

@@ -31,6 +31,7 @@ CLUSTER_ID_BYTES = 16
 RESTORE_DIRECTORY = "unfinished-restore"  # `argosy restore` builds a new directory's files in here.
 _NEWER_VERSION_ADVICE = "a newer version, such as the one that last ran on it; a finished upgrade cannot be rolled back"
 _MAGIC = b"argosy identity\n"
+_LOST_WRITES_FILE = "lost-writes"
 _RECOVERING_FILE = "recovering"
 _RECOVERED_PREFIX = "recovered-"  # The prefix of the JSON files that keep the logs from before a recovery.
 # Either of these files marks a data directory. Unrelated files beside them must not prevent a start.
@@ -158,6 +159,18 @@ class DataDir:
                 "cluster that it belongs to"
             )
 
+    def mark_lost_writes(self, reason: str) -> None:
+        """Keep the node from starting, because a snapshot could replace writes that only it has. Raises `OSError`."""
+        write_atomic(self.path, _LOST_WRITES_FILE, f"{reason}\n".encode())
+
+    def check_no_lost_writes(self) -> None:
+        """Raise `DirectoryError` with the reason that was given to `mark_lost_writes`, if there is one."""
+        marker = self.path / _LOST_WRITES_FILE
+        if marker.exists():
+            raise DirectoryError(
+                f"{marker.read_text(errors='replace').strip()}. The node does not start while {marker} exists"
+            )
+
     # -- loss-of-quorum recovery (node/storage/recovery.py) ----------------------------------------------------------
 
     def pending_recovery(self) -> bytes | None:
@@ -183,6 +196,7 @@ class DataDir:
 
     def end_recovery(self) -> None:
         """Mark the recovery as finished, so that the node can start."""
+        (self.path / _LOST_WRITES_FILE).unlink(missing_ok=True)  # The node has left the cluster that lost them.
         (self.path / _RECOVERING_FILE).unlink()
         sync_directory(self.path)
 

@@ -8,9 +8,12 @@ import pytest
 
 import argosy
 from argosy.node.base.config import NodeSettings
-from argosy.node.base.errors import AddressError, NodeError
+from argosy.node.base.errors import AddressError, DirectoryError, NodeError
 from argosy.node.protocol.events import StateFlushed
+from argosy.node.raft.messages import Configuration, Member
+from argosy.node.storage.disk.data_dir import has_peers
 from argosy.node.storage.state.store import StateStore
+from argosy.runtime import wiring
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from tests.simulator.cluster_harness import ClusterHarness
 
@@ -108,3 +111,24 @@ def test_interrupted_close_still_releases_the_directory(tmp_path, monkeypatch):
         patched.setattr(StateStore, "wait_flushed", interrupted)
     with argosy.open(tmp_path) as db:
         assert db["key"] == b"written"
+
+
+def test_node_that_holds_lost_writes_does_not_start_again(tmp_path):
+    node = LocalNode(NodeOptions(tmp_path), NodeSettings())
+    node.store.holds_lost_writes, node.store.stop_reason = True, "node 1 stops: it holds committed writes"
+    node.close()
+    with pytest.raises(DirectoryError, match=r"committed writes\. The node does not start while .*lost-writes"):
+        LocalNode(NodeOptions(tmp_path), NodeSettings())
+    (tmp_path / "lost-writes").unlink()
+    LocalNode(NodeOptions(tmp_path), NodeSettings()).close()
+
+
+def test_member_of_a_cluster_needs_an_address_even_before_it_has_saved_its_peers(tmp_path, monkeypatch):
+    two_voters = Configuration(2, 3, (Member(1, 1), Member(2, 2)))
+    with monkeypatch.context() as patched:
+        patched.setattr(wiring, "Configuration", lambda *_: two_voters)
+        LocalNode(NodeOptions(tmp_path, "127.0.0.1:0"), NodeSettings()).close()
+    assert not has_peers(tmp_path)
+    with pytest.raises(DirectoryError, match="needs an address"):
+        LocalNode(NodeOptions(tmp_path), NodeSettings())
+    LocalNode(NodeOptions(tmp_path, "127.0.0.1:0"), NodeSettings()).close()

@@ -5,11 +5,21 @@ from collections.abc import Callable
 import pytest
 
 from argosy.node.base.config import FOLLOWER_LOAD_MAX
-from argosy.node.protocol.events import Frame, FrameKind
+from argosy.node.protocol.events import Frame, FrameKind, LogSynced
 from argosy.node.protocol.raft_codec import encode_raft_row
-from argosy.node.raft.messages import Entry, EntryId, EntryKind, Heartbeat, Quiesce, RaftMessage
+from argosy.node.raft.messages import (
+    Append,
+    Compact,
+    Entry,
+    EntryId,
+    EntryKind,
+    Heartbeat,
+    Quiesce,
+    RaftMessage,
+    SnapshotOffer,
+)
 from argosy.node.raftstore import inbox
-from tests.node.raftstore.test_store import CONN_ID, GROUP, Node
+from tests.node.raftstore.test_store import CONN_ID, GROUP, TWO_VOTERS, Node
 
 
 @pytest.mark.parametrize(
@@ -37,3 +47,37 @@ def test_full_memtable_accepts_appends_only_for_pd(monkeypatch: pytest.MonkeyPat
     assert node.append(EntryId(1, 1), entry).record is None
     monkeypatch.setattr(inbox, "PD_GROUP_ID", GROUP)
     assert node.append(EntryId(1, 1), entry).record is not None
+
+
+def entries(*terms: int) -> tuple[Entry, ...]:
+    return tuple(Entry(term, EntryKind.NOOP, b"") for term in terms)
+
+
+@pytest.mark.parametrize("compacted", [False, True])
+@pytest.mark.parametrize(
+    ("message", "stops"),
+    [
+        (Append(2, EntryId(2, 1), entries(2), 1), True),
+        (Append(2, EntryId(1, 1), entries(2, 2, 2, 2), 1), True),
+        (Append(2, EntryId(2, 2), (), 1), True),
+        (SnapshotOffer(2, EntryId(3, 2), TWO_VOTERS), True),
+        (Append(2, EntryId(1, 1), entries(1, 1, 2), 1), False),
+        (Append(2, EntryId(3, 1), entries(2), 1), False),
+        (SnapshotOffer(2, EntryId(3, 1), TWO_VOTERS), False),
+    ],
+)
+def test_node_stops_before_a_leader_replaces_committed_entries(
+    message: RaftMessage, stops: bool, compacted: bool
+) -> None:
+    """The log has entries 2 to 4, of which 2 and 3 are committed."""
+    node = Node()
+    node.step(LogSynced(node.append(EntryId(1, 1), *entries(1, 1, 1), commit=3).record.sequence))
+    raft = node.store.replicas.by_group[GROUP].raft
+    if compacted:
+        raft.step(Compact(3))
+    assert (raft.commit, raft.log.offset) == (3, 3 if compacted else 1)
+    effects = node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, message),)))
+    assert node.store.holds_lost_writes == (effects.stop_reason is not None) == stops
+    if stops:
+        assert "Do not delete this data directory" in effects.stop_reason
+        assert (effects.record, raft.log.last) == (None, (4, 1))

@@ -170,3 +170,25 @@ def test_only_the_sql_catalog_may_be_written_along_with_deletes():
     assert only_deletes([version], complete=False)
     assert not allowed([delete, (SQL_SPACE + table_prefix(16), b"row")])
     assert not allowed([delete, (USER_SPACE + VERSION_KEY, b"row")])
+
+
+def test_node_that_returns_with_a_full_disk_catches_up_in_small_portions(harness: ClusterHarness):
+    """Its log store has only the freed ballast to write into, and cannot use the free pages of the state store."""
+    node = followers(harness)[0]
+    node.crash()
+    for number in range(160):
+        harness.put(KEYS[number * 37 % len(KEYS)], bytes(50_000))
+    harness.put(b"last", b"row")
+    node.disk.free_bytes, node.disk_latency_factor = 4 << 20, 30.0
+    node.restart()
+    replicas, peak = [each for each in node.store.replicas.by_group.values() if each.group_id], 0
+    others = [each.store.replicas.by_group for each in harness.cluster.nodes if each is not node]
+
+    def has_caught_up() -> bool:
+        nonlocal peak
+        logs = [each.raft.log for each in replicas]
+        peak = max(peak, sum(len(entry.body) for log in logs for entry in log.slice(log.stable + 1, log.last_index)))
+        return all(each.raft.applied >= other[each.group_id].raft.commit for each in replicas for other in others)
+
+    assert harness.world.run(60.0, has_caught_up)
+    assert 0 < peak <= node.disk.free_bytes // 8

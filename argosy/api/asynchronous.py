@@ -6,7 +6,7 @@ buffer the write.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import AsyncBackupMethods
@@ -14,8 +14,9 @@ from argosy.api.cluster_methods import AsyncClusterMethods
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.values import CodecChoice
-from argosy.api.recipe_methods import AsyncRecipeMethods, Holder, guard_with
-from argosy.node.base.coroutine import Coro
+from argosy.api.recipe_methods import AsyncRecipeMethods
+from argosy.api.runners import AsyncRunner
+from argosy.api.transaction_base import Holder, TransactionBase, guard_with
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.retries.loop import RetryLoop
@@ -29,22 +30,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 P = ParamSpec("P")
 Row = tuple[bytes, bytes]
-
-
-class AsyncRunner(Protocol):
-    """An executor that runs coroutines to completion while the calling task waits."""
-
-    async def run(self, coroutine: Coro[T]) -> T:
-        """Run a coroutine and return its result. Cancelling the calling task closes the coroutine."""
-        ...
-
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
-        """Call a function that blocks, and return its result. A cancellation waits for it."""
-        ...
-
-    def spawn(self, coroutine: Coro[Any]) -> None:
-        """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
-        ...
 
 
 class AsyncKeyValueBase:
@@ -133,47 +118,18 @@ class AsyncKeyValueBase:
         return AsyncObjectMapping(self, RowFormat(name, codec))
 
 
-class AsyncTransaction(AsyncKeyValueBase):
+class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
     """A transaction, which reads one snapshot plus its own writes. The commit applies its writes atomically."""
 
     def __init__(self, attempt: KvTransaction, runner: AsyncRunner) -> None:
         self._txn = self._reader = attempt
         self._runner = runner
 
-    def _read_txn(self) -> KvTransaction:
-        return self._txn
-
     async def _atomically(self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
         return await function(self)
 
     async def _write(self, key: bytes, value: bytes | None) -> None:
         self._txn.write_many({key: value})
-
-    @property
-    def timestamp(self) -> int:
-        """The snapshot timestamp, or the commit timestamp once writes are committed. It is 0 before the first read.
-
-        Pass it as `at` to `AsyncDatabase.snapshot` to read the database as of that time.
-        """
-        return self._txn.timestamp
-
-    def put(
-        self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: float | None = None
-    ) -> None:
-        """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded.
-
-        `lease` and `ttl` are as for a database's `put`. The commit starts the TTL, and raises `LeaseExpired`.
-        """
-        if lease is None and ttl is None:
-            self._txn.put(as_bytes(key), as_bytes(value))
-        else:
-            from argosy.api.coordination.leases import buffer_put
-
-            buffer_put(self._txn, key, value, lease, ttl)
-
-    def delete(self, key: BytesOrStr) -> None:
-        """Delete `key` when the transaction commits. A missing key is not an error."""
-        self._txn.delete(as_bytes(key))
 
     async def delete_range(
         self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None

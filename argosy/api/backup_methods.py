@@ -4,13 +4,12 @@ from collections.abc import Callable
 from os import PathLike
 from typing import TYPE_CHECKING, Final
 
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.database import KvDatabase
 
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
     from argosy.backup.manifest import BackupInfo
     from argosy.backup.restore import RestoreInfo
 
@@ -26,7 +25,7 @@ class BackupMethods:
     """The backup methods of `Database`."""
 
     _core: KvDatabase
-    _runner: "Runner"
+    _runner: Runner
 
     def backup(
         self,
@@ -84,7 +83,7 @@ class AsyncBackupMethods:
     """The backup methods of `AsyncDatabase`. Files are read and written in worker threads."""
 
     _core: KvDatabase
-    _runner: "AsyncRunner"
+    _runner: AsyncRunner
 
     async def backup(
         self,

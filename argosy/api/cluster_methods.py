@@ -1,20 +1,15 @@
 """The methods of both databases that ask about the cluster itself."""
 
-from typing import TYPE_CHECKING
-
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 
 class ClusterMethods:
     """The cluster methods of `Database`."""
 
     _core: KvDatabase
-    _runner: "Runner"
+    _runner: Runner
 
     def cluster_version(self) -> int:
         """Return the cluster version, which never decreases. An operation of a later one raises `ClusterTooOld`."""
@@ -25,7 +20,7 @@ class AsyncClusterMethods:
     """The cluster methods of `AsyncDatabase`."""
 
     _core: KvDatabase
-    _runner: "AsyncRunner"
+    _runner: AsyncRunner
 
     async def cluster_version(self) -> int:
         """Return the cluster version, as `Database.cluster_version` does."""

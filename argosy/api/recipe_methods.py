@@ -6,15 +6,13 @@ is given, a lock, candidate, party or instance lives on the connection's shared 
 
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
-from argosy.node.base.coroutine import Coro
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType
 
 if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
     from argosy.api.coordination.leases import AsyncLease, Lease
     from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
     from argosy.api.coordination.recipes.calls import Pending
@@ -23,23 +21,9 @@ if TYPE_CHECKING:
     from argosy.api.coordination.recipes.locks import AsyncLock, Lock
     from argosy.api.coordination.recipes.queues import AsyncQueue, Queue
     from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
-    from argosy.api.sync import Runner
     from argosy.txn.leases.renewal import KvLease
     from argosy.txn.recipes.lock import Contender
     from argosy.txn.recipes.registry import KvRegistration, ServiceInstance
-
-
-class Holder(Protocol):
-    """A lock, a permit, a term or a taken queue item."""
-
-    def _guard(self, transaction: KvTransaction) -> Coro[None]: ...
-
-
-def guard_with(transaction: KvTransaction, holder: Holder) -> Coro[None]:
-    """Guard a transaction, and return the coroutine that checks the guard at once."""
-    if not hasattr(holder, "_guard"):
-        raise BadType(f"guard takes a lock, a permit, a term or a taken queue item, not {type(holder).__name__}")
-    return holder._guard(transaction)
 
 
 def _kv_lease(lease: object) -> "KvLease | None":
@@ -80,7 +64,7 @@ class RecipeMethods:
     """The coordination methods of `Database`."""
 
     _core: KvDatabase
-    _runner: "Runner"
+    _runner: Runner
 
     def lock(self, name: str, *, timeout: float | None = None, lease: "Lease | None" = None) -> "Lock":
         """Return a contender for the lock `name`: `with db.lock("job") as lock:`.
@@ -160,7 +144,7 @@ class AsyncRecipeMethods:
     """The coordination methods of `AsyncDatabase`."""
 
     _core: KvDatabase
-    _runner: "AsyncRunner"
+    _runner: AsyncRunner
 
     def lock(self, name: str, *, timeout: float | None = None, lease: "AsyncLease | None" = None) -> "AsyncLock":
         """Return a contender for the lock `name`: `async with db.lock("job") as lock:`.

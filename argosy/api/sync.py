@@ -8,7 +8,7 @@ from `txn/client/` and hands it to a `Runner`, which drives either an embedded n
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from inspect import iscoroutine, isgeneratorfunction
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import BackupMethods
@@ -16,8 +16,9 @@ from argosy.api.cluster_methods import ClusterMethods
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
-from argosy.api.recipe_methods import Holder, RecipeMethods, guard_with
-from argosy.node.base.coroutine import Coro, Send
+from argosy.api.recipe_methods import RecipeMethods
+from argosy.api.runners import Runner
+from argosy.api.transaction_base import Holder, TransactionBase, guard_with
 from argosy.node.base.errors import NodeError
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
@@ -33,18 +34,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 P = ParamSpec("P")
 Row = tuple[bytes, bytes]
-
-
-class Runner(Protocol):
-    """An executor that runs coroutines to completion in the calling thread."""
-
-    def try_read(self, instruction: Send) -> Any:
-        """Return the reply to a query if it can be answered locally without waiting, otherwise None."""
-        ...
-
-    def run(self, coroutine: Coro[T]) -> T:
-        """Run a coroutine and return its result."""
-        ...
 
 
 class KeyValueBase:
@@ -151,44 +140,15 @@ class KeyValueBase:
     __iter__ = None  # Without this, Python would iterate by reading db[0], db[1] and so on. Use `scan` to iterate.
 
 
-class Transaction(KeyValueBase):
+class Transaction(TransactionBase, KeyValueBase):
     """A transaction, which reads one snapshot plus its own writes. The commit applies its writes atomically."""
 
     def __init__(self, attempt: KvTransaction, runner: Runner) -> None:
         self._txn = self._reader = attempt
         self._runner = runner
 
-    def _read_txn(self) -> KvTransaction:
-        return self._txn
-
     def _atomically(self, function: Callable[["Transaction"], T]) -> T:
         return function(self)
-
-    @property
-    def timestamp(self) -> int:
-        """The snapshot timestamp, or the commit timestamp once writes are committed. It is 0 before the first read.
-
-        Pass it as `at` to `Database.snapshot` to read the database as of that time.
-        """
-        return self._txn.timestamp
-
-    def put(
-        self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: float | None = None
-    ) -> None:
-        """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded.
-
-        `lease` and `ttl` are as for a database's `put`. The commit starts the TTL, and raises `LeaseExpired`.
-        """
-        if lease is None and ttl is None:
-            self._txn.put(as_bytes(key), as_bytes(value))
-        else:
-            from argosy.api.coordination.leases import buffer_put
-
-            buffer_put(self._txn, key, value, lease, ttl)
-
-    def delete(self, key: BytesOrStr) -> None:
-        """Delete `key` when the transaction commits. A missing key is not an error."""
-        self._txn.delete(as_bytes(key))
 
     def delete_range(
         self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None

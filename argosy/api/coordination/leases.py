@@ -3,9 +3,10 @@
 from collections.abc import Generator
 from contextlib import suppress
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NoReturn, Self
+from typing import Any, NoReturn, Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.txn.client.database import KvDatabase
@@ -16,10 +17,6 @@ from argosy.txn.leases.client import lease_client as lease_client
 from argosy.txn.leases.records import check_lease_id, check_ttl
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import BadInput, BadType, Unavailable
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 # The end of a block ignores these failures of its revocation. Nothing renews the lease any more, so it expires.
 REVOKE_FAILURES = (Unavailable, NodeError)
@@ -70,7 +67,7 @@ class LeaseBase:
 class Lease(LeaseBase):
     """A lease from `Database.lease`. As a context manager, it is revoked at the end of the block."""
 
-    def __init__(self, core: KvLease, database: KvDatabase, runner: "Runner") -> None:
+    def __init__(self, core: KvLease, database: KvDatabase, runner: Runner) -> None:
         super().__init__(core, database)
         self._runner = runner
 
@@ -99,7 +96,7 @@ class Lease(LeaseBase):
 class AsyncLease(LeaseBase):
     """A lease from `AsyncDatabase.lease`. As a context manager, it is revoked at the end of the block."""
 
-    def __init__(self, core: KvLease, database: KvDatabase, runner: "AsyncRunner") -> None:
+    def __init__(self, core: KvLease, database: KvDatabase, runner: AsyncRunner) -> None:
         super().__init__(core, database)
         self._runner = runner
 
@@ -133,7 +130,7 @@ class AsyncLease(LeaseBase):
 class PendingLease:
     """The result of `AsyncDatabase.lease`, which grants the lease when it is awaited or entered with `async with`."""
 
-    def __init__(self, database: KvDatabase, runner: "AsyncRunner", ttl: float, keep_alive: bool) -> None:
+    def __init__(self, database: KvDatabase, runner: AsyncRunner, ttl: float, keep_alive: bool) -> None:
         self._database, self._runner = database, runner
         self._ttl, self._keep_alive = check_ttl(ttl), keep_alive
         self._entered: list[AsyncLease] = []

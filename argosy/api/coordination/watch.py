@@ -3,19 +3,16 @@
 from contextlib import suppress
 from numbers import Real
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import NodeError
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import BadInput, BadType
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 
 def new_watch(
@@ -101,7 +98,7 @@ class Watch(_WatchBase):
     `HistoryCollected` if the watch has fallen behind by more than the retention period.
     """
 
-    def __init__(self, core: KvWatch, runner: "Runner") -> None:
+    def __init__(self, core: KvWatch, runner: Runner) -> None:
         super().__init__(core)
         self._runner = runner
         runner.run(core.open())
@@ -152,7 +149,7 @@ class Watch(_WatchBase):
 class AsyncWatch(_WatchBase):
     """The async form of `Watch`. It starts when its `async with` block is entered, or else at its first use."""
 
-    def __init__(self, core: KvWatch, runner: "AsyncRunner") -> None:
+    def __init__(self, core: KvWatch, runner: AsyncRunner) -> None:
         super().__init__(core)
         self._runner = runner
         self._is_open = False

@@ -1,16 +1,11 @@
 """Barriers, at which a fixed number of parties wait for each other."""
 
-from typing import TYPE_CHECKING
-
 from argosy.api.coordination.recipes.calls import await_or_undo, run_or_undo
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.recipes.barrier import Arrival
 from argosy.txn.recipes.names import BARRIER, check_count, check_timeout, name_prefix
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 
 class _BarrierBase:
@@ -28,7 +23,7 @@ class _BarrierBase:
 class Barrier(_BarrierBase):
     """A barrier that can be used any number of times. Threads may share it."""
 
-    def __init__(self, core: KvDatabase, runner: "Runner", name: str, parties: int, lease: KvLease | None) -> None:
+    def __init__(self, core: KvDatabase, runner: Runner, name: str, parties: int, lease: KvLease | None) -> None:
         super().__init__(core, name, parties, lease)
         self._runner = runner
 
@@ -41,7 +36,7 @@ class Barrier(_BarrierBase):
 class AsyncBarrier(_BarrierBase):
     """A barrier that can be used any number of times. Tasks may share it."""
 
-    def __init__(self, core: KvDatabase, runner: "AsyncRunner", name: str, parties: int, lease: KvLease | None) -> None:
+    def __init__(self, core: KvDatabase, runner: AsyncRunner, name: str, parties: int, lease: KvLease | None) -> None:
         super().__init__(core, name, parties, lease)
         self._runner = runner
 

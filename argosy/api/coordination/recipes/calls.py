@@ -6,21 +6,18 @@ caller's side therefore starts the cleanup.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager, suppress
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.txn.recipes.view import Observer
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 T = TypeVar("T")
 Manager = TypeVar("Manager", bound=AbstractAsyncContextManager[Any])
 
 
-def run_or_undo(runner: "Runner", coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
+def run_or_undo(runner: Runner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
     """Run a coroutine. After any exception, including Ctrl-C, run `undo` before raising it."""
     try:
         return runner.run(coroutine)
@@ -30,7 +27,7 @@ def run_or_undo(runner: "Runner", coroutine: Coro[T], undo: Callable[[], Coro[No
         raise
 
 
-async def await_or_undo(runner: "AsyncRunner", coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
+async def await_or_undo(runner: AsyncRunner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
     """Run a coroutine. After any exception, including a cancellation, start `undo` in the background."""
     try:
         return await runner.run(coroutine)
@@ -42,7 +39,7 @@ async def await_or_undo(runner: "AsyncRunner", coroutine: Coro[T], undo: Callabl
 class Changes(Iterator[T]):
     """The present value of an observer, and then each different one. An interrupted wait can be repeated."""
 
-    def __init__(self, runner: "Runner", observer: Observer[T]) -> None:
+    def __init__(self, runner: Runner, observer: Observer[T]) -> None:
         self._runner = runner
         self._observer = observer
 
@@ -54,7 +51,7 @@ class Changes(Iterator[T]):
 class AsyncChanges(AsyncIterator[T]):
     """The present value of an observer, and then each different one. A cancelled wait can be repeated."""
 
-    def __init__(self, runner: "AsyncRunner", observer: Observer[T]) -> None:
+    def __init__(self, runner: AsyncRunner, observer: Observer[T]) -> None:
         self._runner = runner
         self._observer = observer
 

@@ -1,20 +1,16 @@
 """Leader election."""
 
 from collections.abc import AsyncIterator, Iterator
-from typing import TYPE_CHECKING
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.coordination.recipes.calls import AsyncChanges, Changes, Pending, await_or_undo, run_or_undo
 from argosy.api.coordination.recipes.locks import AsyncTerm, Term
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.recipes.election import Leader, observe_leader
 from argosy.txn.recipes.lock import Contender
 from argosy.txn.recipes.names import ELECTION, check_timeout, name_prefix
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 
 class _ElectionBase:
@@ -34,7 +30,7 @@ class _ElectionBase:
 class Election(_ElectionBase):
     """An election, whose candidates lead in the order in which they began to campaign. Threads may share it."""
 
-    def __init__(self, core: KvDatabase, runner: "Runner", name: str, lease: KvLease | None) -> None:
+    def __init__(self, core: KvDatabase, runner: Runner, name: str, lease: KvLease | None) -> None:
         super().__init__(core, name, lease)
         self._runner = runner
 
@@ -57,7 +53,7 @@ class Election(_ElectionBase):
 class AsyncElection(_ElectionBase):
     """An election, whose candidates lead in the order in which they began to campaign. Tasks may share it."""
 
-    def __init__(self, core: KvDatabase, runner: "AsyncRunner", name: str, lease: KvLease | None) -> None:
+    def __init__(self, core: KvDatabase, runner: AsyncRunner, name: str, lease: KvLease | None) -> None:
         super().__init__(core, name, lease)
         self._runner = runner
 

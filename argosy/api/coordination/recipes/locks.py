@@ -1,18 +1,15 @@
 """Locks, semaphore permits and the terms of elected leaders, all of which can guard a transaction."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from argosy.api.coordination.recipes.calls import await_or_undo, run_or_undo
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.recipes.lock import Contender
 from argosy.txn.recipes.names import check_timeout
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 
 class _Holder:
@@ -74,7 +71,7 @@ class _Reusable(_Holder):
 
 
 class _SyncHolder(_Holder):
-    _runner: "Runner"
+    _runner: Runner
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Wait until `held` is false, and return True. Returns False if it is still held after `timeout` seconds."""
@@ -86,7 +83,7 @@ class _SyncHolder(_Holder):
 
 
 class _AsyncHolder(_Holder):
-    _runner: "AsyncRunner"
+    _runner: AsyncRunner
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
         """Wait until `held` is false, and return True. Returns False if it is still held after `timeout` seconds."""
@@ -100,7 +97,7 @@ class _AsyncHolder(_Holder):
 class Lock(_Reusable, _SyncHolder):
     """One contender for a lock or for a permit of a semaphore. `with` acquires and releases it."""
 
-    def __init__(self, runner: "Runner", new_contender: Callable[[], Contender], timeout: float | None) -> None:
+    def __init__(self, runner: Runner, new_contender: Callable[[], Contender], timeout: float | None) -> None:
         super().__init__(new_contender, timeout)
         self._runner = runner
 
@@ -134,7 +131,7 @@ class Lock(_Reusable, _SyncHolder):
 class AsyncLock(_Reusable, _AsyncHolder):
     """One contender for a lock or for a permit of a semaphore. `async with` acquires and releases it."""
 
-    def __init__(self, runner: "AsyncRunner", new_contender: Callable[[], Contender], timeout: float | None) -> None:
+    def __init__(self, runner: AsyncRunner, new_contender: Callable[[], Contender], timeout: float | None) -> None:
         super().__init__(new_contender, timeout)
         self._runner = runner
 
@@ -168,7 +165,7 @@ class AsyncLock(_Reusable, _AsyncHolder):
 class Term(_SyncHolder):
     """The leadership that a campaign has won. The end of a `with` block resigns it."""
 
-    def __init__(self, runner: "Runner", contender: Contender) -> None:
+    def __init__(self, runner: Runner, contender: Contender) -> None:
         super().__init__(contender)
         self._runner = runner
 
@@ -186,7 +183,7 @@ class Term(_SyncHolder):
 class AsyncTerm(_AsyncHolder):
     """The leadership that a campaign has won. The end of an `async with` block resigns it."""
 
-    def __init__(self, runner: "AsyncRunner", contender: Contender) -> None:
+    def __init__(self, runner: AsyncRunner, contender: Contender) -> None:
         super().__init__(contender)
         self._runner = runner
 

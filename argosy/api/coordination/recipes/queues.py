@@ -4,9 +4,9 @@ from collections.abc import Awaitable
 from typing import Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes
-from argosy.api.asynchronous import AsyncRunner, AsyncTransaction
 from argosy.api.coordination.recipes.calls import Pending, await_or_undo, run_or_undo
-from argosy.api.sync import Runner, Transaction
+from argosy.api.runners import AsyncRunner, Runner
+from argosy.api.transaction_base import TransactionBase
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType
@@ -17,7 +17,7 @@ VISIBILITY_SECONDS = 30.0
 
 
 def _attempt_of(tx: object) -> KvTransaction:
-    if not isinstance(tx, Transaction | AsyncTransaction):
+    if not isinstance(tx, TransactionBase):
         raise BadType(f"tx must be a transaction, from db.run or db.transaction, not {type(tx).__name__}")
     return tx._txn
 
@@ -54,7 +54,7 @@ class ClaimedItem(_ClaimedBase):
         super().__init__(claim, item)
         self._runner = runner
 
-    def ack(self, tx: Transaction | None = None) -> None:
+    def ack(self, tx: TransactionBase | None = None) -> None:
         """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
         self._runner.run(self._ack(tx))
 
@@ -87,7 +87,7 @@ class AsyncClaimedItem(_ClaimedBase):
         super().__init__(claim, item)
         self._runner = runner
 
-    def ack(self, tx: AsyncTransaction | None = None) -> Awaitable[None]:
+    def ack(self, tx: TransactionBase | None = None) -> Awaitable[None]:
         """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
         return self._runner.run(self._ack(tx))
 
@@ -118,7 +118,7 @@ class Queue:
         self._queue = queue
         self._runner = runner
 
-    def put(self, value: BytesOrStr, *, tx: Transaction | None = None) -> str:
+    def put(self, value: BytesOrStr, *, tx: TransactionBase | None = None) -> str:
         """Append an item, at once or when `tx` commits, and return its id."""
         return self._runner.run(self._queue.put(as_bytes(value), _optional_attempt(tx)))
 
@@ -131,7 +131,7 @@ class Queue:
         item = run_or_undo(self._runner, claim.take(check_timeout(timeout)), claim.abandon)
         return ClaimedItem(self._runner, claim, item)
 
-    def pop(self, tx: Transaction) -> QueueItem | None:
+    def pop(self, tx: TransactionBase) -> QueueItem | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
         return self._runner.run(self._queue.pop(_attempt_of(tx)))
 
@@ -148,7 +148,7 @@ class AsyncQueue:
         self._queue = queue
         self._runner = runner
 
-    async def put(self, value: BytesOrStr, *, tx: AsyncTransaction | None = None) -> str:
+    async def put(self, value: BytesOrStr, *, tx: TransactionBase | None = None) -> str:
         """Append an item, at once or when `tx` commits, and return its id."""
         return await self._runner.run(self._queue.put(as_bytes(value), _optional_attempt(tx)))
 
@@ -165,7 +165,7 @@ class AsyncQueue:
         item = await await_or_undo(self._runner, claim.take(seconds), claim.abandon)
         return AsyncClaimedItem(self._runner, claim, item)
 
-    async def pop(self, tx: AsyncTransaction) -> QueueItem | None:
+    async def pop(self, tx: TransactionBase) -> QueueItem | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
         return await self._runner.run(self._queue.pop(_attempt_of(tx)))
 

@@ -1,13 +1,10 @@
 """The registration of a service instance."""
 
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from argosy.api.coordination.recipes.calls import await_or_undo, run_or_undo
+from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.recipes.registry import KvRegistration
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncRunner
-    from argosy.api.sync import Runner
 
 
 class _RegistrationBase:
@@ -29,7 +26,7 @@ class _RegistrationBase:
 class Registration(_RegistrationBase):
     """A registered instance of a service. The end of a `with` block deregisters it."""
 
-    def __init__(self, runner: "Runner", registration: KvRegistration) -> None:
+    def __init__(self, runner: Runner, registration: KvRegistration) -> None:
         super().__init__(registration)
         self._runner = runner
         run_or_undo(runner, registration.register(), self._entry.abandon)
@@ -52,7 +49,7 @@ class Registration(_RegistrationBase):
 class AsyncRegistration(_RegistrationBase):
     """A registered instance of a service. The end of an `async with` block deregisters it."""
 
-    def __init__(self, runner: "AsyncRunner", registration: KvRegistration) -> None:
+    def __init__(self, runner: AsyncRunner, registration: KvRegistration) -> None:
         super().__init__(registration)
         self._runner = runner
 

@@ -1,0 +1,36 @@
+"""The interfaces through which the API runs its coroutines. `argosy/runtime/` implements them."""
+
+from collections.abc import Callable
+from typing import Any, Protocol, TypeVar
+
+from argosy.node.base.coroutine import Coro, Send
+
+T = TypeVar("T")
+
+
+class Runner(Protocol):
+    """An executor that runs coroutines to completion in the calling thread."""
+
+    def try_read(self, instruction: Send) -> Any:
+        """Return the reply to a query if it can be answered locally without waiting, otherwise None."""
+        ...
+
+    def run(self, coroutine: Coro[T]) -> T:
+        """Run a coroutine and return its result."""
+        ...
+
+
+class AsyncRunner(Protocol):
+    """An executor that runs coroutines to completion while the calling task waits."""
+
+    async def run(self, coroutine: Coro[T]) -> T:
+        """Run a coroutine and return its result. Cancelling the calling task closes the coroutine."""
+        ...
+
+    async def run_in_thread(self, function: Callable[[], T]) -> T:
+        """Call a function that blocks, and return its result. A cancellation waits for it."""
+        ...
+
+    def spawn(self, coroutine: Coro[Any]) -> None:
+        """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
+        ...

@@ -1,0 +1,59 @@
+"""The part of a transaction that never waits, and is therefore the same in the sync and the async API."""
+
+from typing import TYPE_CHECKING, Protocol
+
+from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.node.base.coroutine import Coro
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import BadType
+
+if TYPE_CHECKING:
+    from argosy.api.coordination.leases import LeaseBase
+
+
+class Holder(Protocol):
+    """A lock, a permit, a term or a taken queue item."""
+
+    def _guard(self, transaction: KvTransaction) -> Coro[None]: ...
+
+
+def guard_with(transaction: KvTransaction, holder: Holder) -> Coro[None]:
+    """Guard a transaction, and return the coroutine that checks the guard at once."""
+    if not hasattr(holder, "_guard"):
+        raise BadType(f"guard takes a lock, a permit, a term or a taken queue item, not {type(holder).__name__}")
+    return holder._guard(transaction)
+
+
+class TransactionBase:
+    """The timestamp and the buffered writes of a `Transaction` or an `AsyncTransaction`."""
+
+    _txn: KvTransaction
+
+    def _read_txn(self) -> KvTransaction:
+        return self._txn
+
+    @property
+    def timestamp(self) -> int:
+        """The snapshot timestamp, or the commit timestamp once writes are committed. It is 0 before the first read.
+
+        Pass it as `at` to a database's `snapshot` to read the database as of that time.
+        """
+        return self._txn.timestamp
+
+    def put(
+        self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: float | None = None
+    ) -> None:
+        """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded.
+
+        `lease` and `ttl` are as for a database's `put`. The commit starts the TTL, and raises `LeaseExpired`.
+        """
+        if lease is None and ttl is None:
+            self._txn.put(as_bytes(key), as_bytes(value))
+        else:
+            from argosy.api.coordination.leases import buffer_put
+
+            buffer_put(self._txn, key, value, lease, ttl)
+
+    def delete(self, key: BytesOrStr) -> None:
+        """Delete `key` when the transaction commits. A missing key is not an error."""
+        self._txn.delete(as_bytes(key))

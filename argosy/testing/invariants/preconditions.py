@@ -22,6 +22,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, cast
 
+from argosy.node.base.pauses import MARGIN_SECONDS_MAX
 from argosy.node.liveness.support import ECHO_AGE_FACTOR, SupportGrant
 from argosy.node.protocol.events import RAFT, SUPPORT, Frame
 from argosy.node.protocol.messages import Done, NotLeader
@@ -222,9 +223,14 @@ def _check_term_increase(process: SimNode, replica: Any) -> None:
 
 
 def check_blocked_frame(source: Any, frame: Frame, seconds: float) -> None:
-    """Check that a frame on a path that has been blocked for too many `seconds` grants no support (rule P7)."""
+    """Check that a frame on a path that has been blocked for too many `seconds` grants no support (rule P7).
+
+    A node that has paused lately may add its margin (rule Z8). That may have fallen later in the same step.
+    """
     if frame.kind != SUPPORT:
         return
-    max_silence = ECHO_AGE_FACTOR * source.store.settings.support_seconds / (1 - source.world.clock_rate_error)
+    margin = MARGIN_SECONDS_MAX if source.store.liveness._support._pauses._pauses else 0.0
+    echo_age = ECHO_AGE_FACTOR * source.store.settings.support_seconds + margin
+    max_silence = echo_age / (1 - source.world.clock_rate_error)
     if seconds > max_silence and SupportGrant in map(type, decode_support_messages(frame.payload)):
         raise Violation(f"{source} granted support to a node that has not heard from it for {seconds:.2f} s")

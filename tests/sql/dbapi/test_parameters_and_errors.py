@@ -258,7 +258,7 @@ def test_connect_to_cluster_with_tls(tmp_path):
 def test_unreachable_or_invalid_target_is_rejected(tmp_path):
     for dsn in (f"127.0.0.1:{free_ports(1)[0]}", "argosy://nonsense", "host:port", "postgresql://here/shop", ""):
         with pytest.raises(dbapi.OperationalError) as caught:
-            dbapi.connect(dsn)
+            dbapi.connect(dsn, timeout=0.2)
         assert caught.value.sqlstate == "08001"
     with pytest.raises(dbapi.InterfaceError, match="tls_dir"):
         dbapi.connect(tmp_path / "node", tls_dir=tmp_path)

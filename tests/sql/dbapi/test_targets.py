@@ -101,7 +101,7 @@ def test_list_of_addresses(tmp_path):
         assert connection.execute("SHOW TABLES").fetchall() == []
     for addresses in ([], [dead], ["nonsense"], [None]):
         with pytest.raises(dbapi.OperationalError):
-            dbapi.connect(addresses)
+            dbapi.connect(addresses, timeout=0.2)
 
 
 def test_each_connection_has_its_own_timeout(tmp_path):

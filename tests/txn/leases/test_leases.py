@@ -11,6 +11,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
+from argosy.testing.sim.network import LAN
 from argosy.txn.leases import cleanup, reaper, table
 from argosy.txn.leases import client as client_module
 from argosy.txn.leases.attachments import commit_expiring
@@ -110,7 +111,8 @@ def test_a_new_leader_starts_a_full_ttl(cluster, db):
 
 def replace_leader(cluster, how):
     """Make another node lead the only range."""
-    cluster.run_for(1.5)  # A node that has just restarted cannot lead.
+    cluster._ready_cluster.cluster.world.network.link_model = LAN  # Delays could cause further elections.
+    cluster.run_for(2.5)  # A node that has just restarted cannot lead.
     old = cluster.leader("a")
     if how == "crash":
         cluster.crash(old)
@@ -132,7 +134,7 @@ def test_further_leaders_do_not_extend_the_ttl_again(cluster, db, how):
     while "a" in db:
         assert cluster.now - started_at < 40
         replace_leader(cluster, how)
-        cluster.run_for(2.5)
+        cluster.run_for(1.5)
     assert cluster.now - started_at > 20
     assert "kept" in db and kept.remaining > 0
 

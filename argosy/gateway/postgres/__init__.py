@@ -7,7 +7,7 @@ The drivers, under trio:
 - `login`: the startup of a connection, up to the proof of its password.
 - `channel`: a socket with optional TLS.
 - `threads`: the long work that cannot pause, such as parsing and planning a large statement.
-- `preemption`: pauses inside slow expressions.
+- `preemption`: the turns of long statements, and pauses inside slow expressions.
 - `housekeeping`: returns memory to the system when the process is idle.
 
 The logic, without I/O:

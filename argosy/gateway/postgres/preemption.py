@@ -1,4 +1,6 @@
-"""Pauses inside the evaluation of SQL expressions, which cannot pause by themselves.
+"""The sharing of the gateway's core: a queue of paused statements, and pauses inside SQL expressions.
+
+Paused statements continue one at a time, so a short statement waits for a few turns, however many long ones there are.
 
 A statement pauses between slices of rows. That does not help if one call is slow, as a regular expression can be, or if
 an operator evaluates a whole batch at once. Each step of a connection therefore runs in a greenlet. A timer's signal
@@ -17,7 +19,7 @@ from typing import Final
 
 from greenlet import getcurrent, greenlet
 
-from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
 from argosy.sql.expression.compiler import GENERATED_FILE
 
 TICK_SECONDS: Final = 0.01  # of CPU time, so an idle process gets no signals
@@ -66,6 +68,7 @@ class Preemption:
         self._idle: list[greenlet] = []
         self._running: greenlet | None = None
         self._has_ticked = False  # since the running step began
+        self._paused: dict[Signal, None] = {}  # in order of arrival; the first one is about to continue
 
     @contextmanager
     def timer(self) -> Iterator[None]:
@@ -87,6 +90,19 @@ class Preemption:
             else:
                 self._has_ticked = True
 
+    def _wait_for_turn(self) -> Coro[None]:
+        """Pause, so that each pass of the event loop continues only one statement, and then polls the sockets again."""
+        paused, turn = self._paused, Signal()
+        paused[turn] = None
+        try:
+            if len(paused) > 1:
+                yield from Wait(turn)
+            yield _SUSPENDED
+        finally:
+            del paused[turn]
+            if paused:
+                next(iter(paused)).set()
+
     def wrap(self, coroutine: Coro[None]) -> Coro[None]:
         """Run a coroutine, and yield an extra Sleep whenever it is suspended. Closing the result closes it too."""
         carrier: greenlet | None = None  # It is set while a step is suspended.
@@ -106,7 +122,10 @@ class Preemption:
                 if isinstance(outcome, Exception):
                     raise outcome
                 try:
-                    value = yield outcome
+                    if type(outcome) is Sleep and not outcome.seconds:
+                        yield from self._wait_for_turn()
+                    else:
+                        value = yield outcome
                 except Exception as thrown:
                     error = thrown
         finally:

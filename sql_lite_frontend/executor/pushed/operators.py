@@ -88,7 +88,7 @@ class PushedScan:
         self._spans = [(start, end) for start, end in reversed(spans) if start < end]
         self._computation: SpanComputation | None = None
         self._page_sizes = page_sizes(execution.workspace, limit_hint)
-        self._wants_few, self._slice_rows = limit_hint is not None, execution.workspace.slice_rows
+        self._wants_few, self._workspace = limit_hint is not None, execution.workspace
         self._is_pushed = True
         self.exhausted = not self._spans
 
@@ -98,7 +98,7 @@ class PushedScan:
             return None
         computation = self._computation or self._begin(*self._spans.pop())
         computation.is_pushed = self._is_pushed
-        limit = min(filter(None, (next(self._page_sizes), self._slice_rows)), default=None)
+        limit = min(filter(None, (next(self._page_sizes), self._workspace.slice_rows)), default=None)
         part = yield from computation.next(limit, self._wants_few)
         self._is_pushed = computation.is_pushed
         self._computation = None if computation.is_done else computation
@@ -110,6 +110,8 @@ class PushedScan:
             self._is_pushed = False
         for function in self._pushed.finish:
             rows = yield from self._decode(function, rows)
+        if self._workspace.clock is not None:  # The reply may have been waiting, so that nothing else has paused.
+            yield from self._workspace.pace(0)
         return rows
 
 

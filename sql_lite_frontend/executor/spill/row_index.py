@@ -1,68 +1,64 @@
 """Collections that are searched by key and that continue in a temporary file when their memory is used up."""
 
-from array import array
-from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain
+from struct import Struct
 from typing import Any
 
-from argosy.sql.base.memory import estimate_row_bytes
-from argosy.sql.executor.spill.spool import Block, SpillFile
+from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import Rows
 
 Key = tuple[Any, ...]
-SEGMENT_BYTES = 16 << 20  # Writing a segment blocks the event loop, which limits its size.
-BLOCK_ROWS = 16  # A lookup decodes a whole block.
+BLOCK_BYTES = 3 << 10  # A lookup decodes a whole block.
+BUCKET_BITS = 12
+_RECORD = Struct("<4sI")  # a part of the key's hash, and the position of the row
 
 
 class RowIndex:
     """Rows by key, in a temporary file.
 
-    The file consists of segments, each sorted by the hash of the key. The hashes stay in memory, at 8 bytes per row, so
-    a lookup reads only the blocks that hold its rows.
+    The rows are stored in the order of their arrival. Memory holds a record for each, in the bucket of its key's hash,
+    so a lookup reads only the blocks that hold its rows. A bucket is searched as a byte string, which is so fast that
+    their number need not grow.
     """
 
     def __init__(self, workspace: Workspace) -> None:
-        self._file = SpillFile(workspace)
-        self._memory = workspace.reserve(min(workspace.memory_limit, SEGMENT_BYTES))
-        self._segments: list[tuple[array[int], list[Block]]] = []
-        self._buffer: dict[Key, Rows] = {}
+        self._entries = Spool(SpillFile(workspace), None, BLOCK_BYTES)
+        self._buckets = defaultdict[int, bytearray](bytearray)
+        self._memory = workspace.reserve()
+
+    def _locate(self, key: Key) -> tuple[bytearray, bytes]:
+        """Return the bucket of a key, and the start of its records."""
+        code, bucket = divmod(hash(key), 1 << BUCKET_BITS)
+        return self._buckets[bucket], (code & 0xFFFF_FFFF).to_bytes(4)
 
     def add(self, keys: Rows, rows: Rows) -> None:
         """Add each row under its key."""
-        for key, row in zip(keys, rows, strict=True):
-            self._buffer.setdefault(key, []).append(row)
-        if rows:
-            self._memory.add_bytes(len(rows) * estimate_row_bytes(keys[0] + rows[0]))
-        if self._memory.is_full:
-            self._write_segment()
-
-    def _write_segment(self) -> None:
-        keys = sorted(self._buffer, key=hash)
-        entries = [key + row for key in keys for row in self._buffer[key]]
-        hashes = array("q", (hash(key) for key in keys for _ in self._buffer[key]))
-        blocks = [self._file.write(entries[start : start + BLOCK_ROWS]) for start in range(0, len(entries), BLOCK_ROWS)]
-        self._segments.append((hashes, blocks))
-        self._buffer = {}
-        self._memory.release()
+        for position, key in enumerate(keys, len(self._entries)):
+            bucket, code = self._locate(key)
+            bucket += _RECORD.pack(code, position)
+        self._entries.append([key + row for key, row in zip(keys, rows, strict=True)])
+        self._memory.add_bytes(2 * _RECORD.size * len(rows))  # The spool's list of blocks takes as much again.
 
     def find(self, key: Key) -> Iterator[Rows]:
         """Yield the rows of `key` in batches, in the order in which they were added."""
-        code, width = hash(key), len(key)
-        for hashes, blocks in self._segments:
-            first = bisect_left(hashes, code)
-            if first < len(hashes) and hashes[first] == code:
-                last = bisect_right(hashes, code, first) - 1
-                for block in blocks[first // BLOCK_ROWS : last // BLOCK_ROWS + 1]:
-                    yield [entry[width:] for entry in self._file.read(block) if entry[:width] == key]
-        yield self._buffer.get(key, [])
+        (bucket, code), offset, rows = self._locate(key), -1, Rows()
+        while (offset := bucket.find(code, offset + 1)) >= 0:
+            if not offset % _RECORD.size:
+                entry = self._entries[_RECORD.unpack_from(bucket, offset)[1]]
+                if entry[: len(key)] == key:
+                    rows.append(entry[len(key) :])
+            if len(rows) == BATCH_ROWS:
+                yield rows
+                rows = []
+        yield rows
 
     def entries(self) -> Iterator[tuple[Any, ...]]:
         """Yield every row with its key in front."""
-        for _, blocks in self._segments:
-            yield from chain.from_iterable(map(self._file.read, blocks))
-        yield from (key + row for key, rows in self._buffer.items() for row in rows)
+        return chain.from_iterable(self._entries.batches())
 
 
 class RowSet:

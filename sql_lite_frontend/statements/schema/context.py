@@ -74,13 +74,15 @@ class SchemaContext:
             self.loading.scanned_tables.add(table.name)
 
     def for_each_batch(self, table: Table, fields: Sequence[Field], visit: Callable[[Rows], Coro[None]]) -> Coro[None]:
-        """Pass `fields` of all rows to `visit`, one page at a time."""
+        """Pass `fields` of all rows to `visit`, one batch at a time."""
         self.will_read_all(table)
         decode, rows_done = compile_decoder(table.layout, fields, None), 0
         start: bytes | None = table.prefix
         while start is not None:
             page = yield from self.transaction.scan_page(start, prefix_end(table.prefix))
-            yield from visit(decode(page.rows, ()))
+            for offset in range(0, len(page.rows), BATCH_ROWS):
+                yield from visit(decode(page.rows[offset : offset + BATCH_ROWS], ()))
+                yield from self.state.workspace.pace(BATCH_ROWS)
             yield from self.loading.checkpoint()
             start, rows_done = page.resume_key, rows_done + len(page.rows)
             if start is not None:

@@ -24,7 +24,7 @@ COUNTS = {
     "sql.executor.bulk_insert": "LOAD_BATCH_ROWS",
     "sql.executor.pushed.operators": "FEW_GROUPS",
     "sql.executor.references.enforcement": "HASHED_ROWS_MAX",
-    "sql.executor.spill.row_index": "BLOCK_ROWS",
+    "sql.executor.spill.row_index": "BUCKET_BITS",
     "sql.executor.spill.spool": "CACHED_BLOCKS",
     "sql.executor.spill.workspace": "FIRST_SLICE_ROWS",
     "sql.expression.value_lists": "KEPT_VALUES_MIN",
@@ -43,7 +43,7 @@ LARGER_COUNTS = {
 BYTES = {
     "sql.base.limits": "SPILL_BLOCK_BYTES",
     "sql.base.memory": "RESERVATION_BYTES_MIN",
-    "sql.executor.spill.row_index": "SEGMENT_BYTES",
+    "sql.executor.spill.row_index": "BLOCK_BYTES",
     "sql.executor.spill.workspace": "BATCH_BYTES",
     "sql.postgres.copying": "SLICE_BYTES RECEIVED_BYTES",
     "sql.postgres.cursors": "KEPT_BYTES_MAX BLOCK_BYTES",

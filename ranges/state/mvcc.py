@@ -29,8 +29,8 @@ from argosy.ranges.base.keys import (
 )
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
-from argosy.ranges.state.deleted_spans import DeletedSpan, DeletedSpans
 from argosy.ranges.state.observer import WriteObserver
+from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
 # key, the length-prefixed write keys and the value follow.
@@ -127,17 +127,18 @@ class MvccStorage:
     - `size` counts the bytes of all rows, including prefixes and suffixes, and is the same on every replica. It is an
       estimate after a split.
     - `observer` is None unless this replica leads and the range is watched. It hears of every version and intent.
-    - `deleted` is None until a scan finds many deleted keys in a row. Whoever changes the range's span, or replaces its
-      rows, resets it.
+    - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. Each is None
+      until it is needed. Whoever changes the range's span, or replaces its rows, calls `forget_spans`.
     """
 
-    __slots__ = ("deleted", "observer", "size", "view")
+    __slots__ = ("_deleted", "_unchanged", "observer", "size", "view")
 
     def __init__(self, view: StateView) -> None:
         self.view = view
         self.size = 0
         self.observer: WriteObserver | None = None
-        self.deleted: DeletedSpans | None = None
+        self._deleted: SpanCache | None = None
+        self._unchanged: SpanCache | None = None
 
     # -- point lookups -----------------------------------------------------------------------------------------------
 
@@ -275,9 +276,9 @@ class MvccStorage:
         self, first: bytes, last: bytes, ts: int, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Scan like `scan_keys`, but possibly without keys whose last write is a delete at or below `ts`."""
-        if self.deleted is None:
+        if self._deleted is None:
             return self.scan_keys(first, last, reverse)
-        return chain.from_iterable(self._scan_gaps(self.deleted.gaps(first, last, ts, reverse), reverse))
+        return chain.from_iterable(self._scan_gaps(self._deleted.gaps(first, last, ts, reverse), reverse))
 
     def _scan_gaps(
         self, gaps: Iterator[tuple[bytes, bytes]], reverse: bool
@@ -285,11 +286,30 @@ class MvccStorage:
         for first, last in gaps:
             yield self.scan_keys(first, last, reverse)
 
-    def note_deleted(self, span: DeletedSpan) -> None:
-        """Let later scans skip a span."""
-        if self.deleted is None:
-            self.deleted = DeletedSpans()
-        self.deleted.add(span)
+    def _scan_changed(self, first: bytes, last: bytes, ts: int) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Scan like `scan_keys`, but possibly without keys whose last write is at or below `ts`."""
+        for low, high in ((first, last),) if self._unchanged is None else self._unchanged.gaps(first, last, ts, False):
+            yield from self.scan_undeleted(low, high, ts)
+
+    def note_deleted(self, span: CachedSpan) -> None:
+        """Let later scans skip a span in which no key has a value."""
+        self._deleted = self._deleted or SpanCache()
+        self._deleted.add(span)
+
+    def note_unchanged(self, span: CachedSpan) -> None:
+        """Let later refreshes skip a span."""
+        self._unchanged = self._unchanged or SpanCache()
+        self._unchanged.add(span)
+
+    def forget_spans(self) -> None:
+        """Drop what scans have noted."""
+        self._deleted = self._unchanged = None
+
+    def _exclude(self, prefix: bytes) -> None:
+        """Take a key that gets a version or an intent out of the noted spans."""
+        for cache in (self._deleted, self._unchanged):
+            if cache is not None:
+                cache.exclude(prefix, encoded_key_end(prefix))
 
     def refresh_span(
         self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int
@@ -297,7 +317,7 @@ class MvccStorage:
         """Check up to `limit` keys of [start, end) for other transactions' writes in (start_ts, read_ts]."""
         changed_key, keys_scanned = None, 0
         start_suffix = version_suffix(start_ts)
-        for prefix, suffix, row in self.scan_undeleted(encode_key(start), encode_key(end), start_ts):
+        for prefix, suffix, row in self._scan_changed(encode_key(start), encode_key(end), start_ts):
             if keys_scanned == limit:
                 return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
             keys_scanned += 1
@@ -346,8 +366,8 @@ class MvccStorage:
         row = _TOMBSTONE + txn_id if value is None else _LIVE + txn_id + value
         self.view.put(prefix, version_suffix(commit_ts), row)
         self.size += len(prefix) + len(row) + 9
-        if self.deleted is not None:
-            self.deleted.exclude(prefix, encoded_key_end(prefix))
+        if self._deleted is not None or self._unchanged is not None:
+            self._exclude(prefix)
         if self.observer is not None:
             self.observer.on_version(prefix, commit_ts, txn_id, value)
 
@@ -359,9 +379,9 @@ class MvccStorage:
         suffix = version_suffix(commit_ts)
         self.view.put_many(prefixes, suffix, rows)
         self.size += sum(map(len, prefixes)) + sum(map(len, rows)) + len(suffix) * len(rows)
-        if self.deleted is not None:
+        if self._deleted is not None or self._unchanged is not None:
             for prefix in prefixes:
-                self.deleted.exclude(prefix, encoded_key_end(prefix))
+                self._exclude(prefix)
         observer = self.observer
         if observer is not None:
             for prefix, (_, value) in zip(prefixes, writes, strict=True):
@@ -371,8 +391,8 @@ class MvccStorage:
         """Write an intent. A value of None stands for a deletion."""
         prefix = encode_key(intent.key)
         self._put(prefix, INTENT_SUFFIX, _encode_intent(intent, value))
-        if self.deleted is not None:
-            self.deleted.exclude(prefix, encoded_key_end(prefix))
+        if self._deleted is not None or self._unchanged is not None:
+            self._exclude(prefix)
         if self.observer is not None:
             self.observer.on_intent(intent.key, intent.commit_ts, intent.txn_id)
 

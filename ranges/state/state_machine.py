@@ -192,7 +192,7 @@ class RangeStateMachine:
         self._size_finder: SplitKeyFinder | None = None
         self._load_finder: LoadSplitKeyFinder | None = None
         self._split_sibling: RangeDescriptor | None = None
-        self.mvcc.deleted = None
+        self.mvcc.forget_spans()
         self.detach_observer()
         if self.leader_state is not None:
             self.leader_observer.on_lead(self)

@@ -65,6 +65,8 @@ class CountWorkload(Workload):
 def test_counts_agree_with_scans_under_faults(monkeypatch):
     monkeypatch.setattr(read_evaluation, "SCAN_ROWS_MAX", 5)
     monkeypatch.setattr(count_module, "COUNT_EXCLUDED_KEYS_MAX", 3)
+    for name in ("RUN_KEYS_MIN", "UNCHANGED_KEYS_MIN"):  # Scans and refreshes then skip even the shortest spans.
+        monkeypatch.setattr(read_evaluation, name, 1)
     totals = Counter()
     for seed in SEEDS:
         totals.update(Simulation(seed, CountWorkload, 20.0).run().totals())

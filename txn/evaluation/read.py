@@ -6,8 +6,8 @@ from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import ESCAPED_ZERO, decode_key, encode_key, encoded_key_end, version_suffix
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.deleted_spans import RUN_KEYS_MIN, DeletedSpan
 from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent
+from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import ReadResponse
 
@@ -62,12 +62,12 @@ def scan_span(
 ) -> ScanResult:
     """Scan a span at `read_ts` until it ends, a reply limit is reached, or an intent blocks it (rules R3, R4).
 
-    Long runs of deleted keys are remembered, so that later scans skip them.
+    Long runs of deleted keys are noted for later scans to skip, and long pages without later writes for refreshes.
     """
     rows_left = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
     bytes_left = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
     result, mvcc, read_suffix = ScanResult([]), machine.mvcc, version_suffix(read_ts)
-    rows, key, keys_scanned = result.rows, b"", 0
+    rows, key, keys_scanned, is_unchanged = result.rows, b"", 0, rows_left >= UNCHANGED_KEYS_MIN
     run: list[bytes] = []  # the prefixes of the deleted keys since `run_start`
     run_start = last if reverse else first
     for prefix, suffix, row in mvcc.scan_undeleted(encode_key(first), encode_key(last), read_ts, reverse):
@@ -78,19 +78,20 @@ def scan_span(
         previous, key = key, prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined for every row
         # Versions sort after all other rows, so this holds if the key's first row is the visible version.
         if suffix >= read_suffix:
-            value = None if row[0] else row[VERSION_VALUE]
+            value, is_latest = None if row[0] else row[VERSION_VALUE], True
         else:
             intent, value = mvcc.get(prefix, read_ts)
             if intent is not None:
-                # The timestamp cache must cover the intent's key, so that a newer intent cannot take its place (R2
-                # before R3).
+                # The timestamp cache must cover the intent's key, so that no newer intent takes its place (R2, R3).
                 result.intent, result.resume_key = decode_intent(key, intent), key if reverse else key + b"\x00"
                 break
+            is_latest = (is_unchanged or value is None) and _has_no_later_write(mvcc, prefix, read_ts)
+            is_unchanged = is_unchanged and is_latest
         if value is not None:
             rows.append((key, value))
             rows_left -= 1
             bytes_left -= len(key) + len(value)
-        elif suffix >= read_suffix or _has_no_later_write(mvcc, prefix, read_ts):
+        elif is_latest:
             if previous and not run:
                 run_start = previous if reverse else previous + b"\x00"
             run.append(prefix)
@@ -99,6 +100,9 @@ def scan_span(
             _end_run(mvcc, run, run_start, read_ts, reverse)
     if run:
         _end_run(mvcc, run, run_start, read_ts, reverse)
+    if is_unchanged and keys_scanned >= UNCHANGED_KEYS_MIN and result.intent is None:
+        low, high = (result.resume_key or first, last) if reverse else (first, result.resume_key or last)
+        mvcc.note_unchanged(CachedSpan(encode_key(low), encode_key(high), read_ts, 0))
     result.keys_scanned = keys_scanned or 1
     return result
 
@@ -112,5 +116,5 @@ def _end_run(mvcc: MvccStorage, run: list[bytes], start: bytes, read_ts: int, re
     """Remember a run of deleted keys if it is long enough, and clear it. `start` is its bound in scan order."""
     if len(run) >= RUN_KEYS_MIN:
         first, last = (run[-1], encode_key(start)) if reverse else (encode_key(start), encoded_key_end(run[-1]))
-        mvcc.note_deleted(DeletedSpan(first, last, read_ts, len(run)))
+        mvcc.note_deleted(CachedSpan(first, last, read_ts, len(run)))
     run.clear()

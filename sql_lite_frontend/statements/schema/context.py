@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import Field

@@ -31,7 +31,7 @@ COUNTS = {
     "sql.statements.index": "BACKFILL_BATCH_ROWS",
     "sql.statements.table": "PURGE_BATCH_ROWS",
     "ranges.base.config": "SCAN_ROWS_MAX",
-    "ranges.state.deleted_spans": "RUN_KEYS_MIN",
+    "ranges.state.span_cache": "RUN_KEYS_MIN UNCHANGED_KEYS_MIN",
     "txn.evaluation.values": "BULK_ROWS_MIN",
 }
 # The constants that need a little more to make progress.

@@ -1,8 +1,10 @@
-"""A replica's memory of the spans in which scans have found only deleted keys.
+"""A replica's memory of the spans in which scans have found only deleted keys, or no recent writes.
 
 A tombstone stays for the whole retention period, so every read of the head of a queue would otherwise step over all
-items that were consumed in that time. The spans are a cache: they are neither stored nor replicated, and the result of
-a request must not depend on them. All keys here are encoded.
+items that were consumed in that time. Likewise, a commit would visit every key of a long scan again to refresh it,
+while its intents hold up other transactions.
+
+The spans are neither stored nor replicated, and the result of a request must not depend on them. All keys are encoded.
 """
 
 from bisect import bisect_left, bisect_right
@@ -10,16 +12,17 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 RUN_KEYS_MIN: Final = 16  # Stepping over fewer deleted keys is cheaper than a new seek.
+UNCHANGED_KEYS_MIN: Final = 1_024  # A shorter scan is cheap to refresh.
 # Adjacent spans are joined only beyond this number. A joined span has the later timestamp, so it does not help the
 # transactions that began before the latest deletes.
 ADJACENT_SPANS_MAX: Final = 32
 SPANS_MAX: Final = 512
 
 
-class DeletedSpan(NamedTuple):
-    """A span without intents, in which the newest version of every key is a tombstone at or below `ts`.
+class CachedSpan(NamedTuple):
+    """A span without intents, and without versions above `ts`.
 
-    `weight` estimates the number of its keys.
+    `weight` estimates the number of its keys. With 0, a write removes the whole span instead of dividing it.
     """
 
     first: bytes
@@ -28,17 +31,17 @@ class DeletedSpan(NamedTuple):
     weight: int
 
 
-class DeletedSpans:
+class SpanCache:
     """Disjoint spans in key order. The owner must call `exclude` for every key that gets a version or an intent."""
 
     __slots__ = ("_firsts", "_spans")
 
     def __init__(self) -> None:
-        self._spans: list[DeletedSpan] = []
+        self._spans: list[CachedSpan] = []
         self._firsts: list[bytes] = []
 
     def gaps(self, first: bytes, last: bytes, ts: int, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the parts of [first, last) that are not known to be deleted at `ts`, descending if `reverse`."""
+        """Yield the parts of [first, last) outside the spans that hold at `ts`, descending if `reverse`."""
         while first < last:
             span = self._nearest(first, last, ts, reverse)
             if span is None:
@@ -49,7 +52,7 @@ class DeletedSpans:
                 yield gap
             first, last = (first, span.first) if reverse else (span.last, last)
 
-    def _nearest(self, first: bytes, last: bytes, ts: int, reverse: bool) -> DeletedSpan | None:
+    def _nearest(self, first: bytes, last: bytes, ts: int, reverse: bool) -> CachedSpan | None:
         low, high = self._overlapping(first, last)
         for index in range(high - 1, low - 1, -1) if reverse else range(low, high):
             if self._spans[index].ts <= ts:
@@ -63,37 +66,37 @@ class DeletedSpans:
             low -= 1
         return low, bisect_left(self._firsts, last)
 
-    def add(self, found: DeletedSpan) -> None:
+    def add(self, found: CachedSpan) -> None:
         """Remember a span. The parts of it that are known already keep their own timestamps."""
         low, high = self._overlapping(found.first, found.last)
-        spans: list[DeletedSpan] = []
+        spans: list[CachedSpan] = []
         position = found.first
         for known in self._spans[low:high]:
             if position < known.first:
-                spans.append(DeletedSpan(position, known.first, found.ts, found.weight))
+                spans.append(CachedSpan(position, known.first, found.ts, found.weight))
             spans.append(known)
             position = known.last
         if position < found.last:
-            spans.append(DeletedSpan(position, found.last, found.ts, found.weight))
+            spans.append(CachedSpan(position, found.last, found.ts, found.weight))
         while len(spans) > ADJACENT_SPANS_MAX:
             ts, index = min([(max(spans[index].ts, spans[index + 1].ts), index) for index in range(len(spans) - 1)])
             left, right = spans[index], spans.pop(index + 1)
-            spans[index] = DeletedSpan(left.first, right.last, ts, left.weight + right.weight)
+            spans[index] = CachedSpan(left.first, right.last, ts, left.weight + right.weight)
         self._replace(low, high, spans)
 
     def exclude(self, first: bytes, last: bytes) -> None:
-        """Forget that the one key in [first, last) is deleted."""
+        """Take the one key in [first, last) out of its span."""
         index = bisect_right(self._firsts, first) - 1
         if index < 0 or self._spans[index].last <= first:
             return
         span = self._spans[index]
         weight = span.weight // 2
-        sides = [DeletedSpan(span.first, first, span.ts, weight), DeletedSpan(last, span.last, span.ts, weight)]
+        sides = [CachedSpan(span.first, first, span.ts, weight), CachedSpan(last, span.last, span.ts, weight)]
         self._replace(
             index, index + 1, [side for side in sides if side.first < side.last and weight >= RUN_KEYS_MIN // 2]
         )
 
-    def _replace(self, low: int, high: int, spans: list[DeletedSpan]) -> None:
+    def _replace(self, low: int, high: int, spans: list[CachedSpan]) -> None:
         self._spans[low:high] = spans
         self._firsts[low:high] = [span.first for span in spans]
         while len(self._spans) > SPANS_MAX:

@@ -1,4 +1,4 @@
-"""Scans skip the deleted keys that earlier scans have found, and still see exactly their snapshot."""
+"""Scans skip deleted keys and refreshes skip unchanged ones, and both still see exactly their snapshot."""
 
 from random import Random
 
@@ -7,7 +7,7 @@ import pytest
 import argosy
 from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state import deleted_spans
+from argosy.ranges.state import span_cache
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.txn.evaluation import read
 from argosy.txn.evaluation.values import scan_values
@@ -43,17 +43,18 @@ def write_at_random(rng, mvcc, ts):
 
 @pytest.mark.parametrize("seed", range(12))
 def test_scans_and_refreshes_agree_with_those_that_skip_nothing(monkeypatch, seed):
-    for module in (read, deleted_spans):
+    for module in (read, span_cache):
         monkeypatch.setattr(module, "RUN_KEYS_MIN", 1)
-    monkeypatch.setattr(deleted_spans, "ADJACENT_SPANS_MAX", 2)
-    monkeypatch.setattr(deleted_spans, "SPANS_MAX", 3 + seed)
+    monkeypatch.setattr(read, "UNCHANGED_KEYS_MIN", 1)
+    monkeypatch.setattr(span_cache, "ADJACENT_SPANS_MAX", 2)
+    monkeypatch.setattr(span_cache, "SPANS_MAX", 3 + seed)
     rng, machine, plain, skipped = Random(seed), standalone_range(FIRST, LAST), standalone_range(FIRST, LAST), 0
     plain.mvcc.view = machine.mvcc.view
     for ts in range(1, 600):
         write_at_random(rng, machine.mvcc, ts)
         first, last = sorted(map(key, rng.sample(range(41), 2)))
         read_ts, reverse, limit = max(1, ts - rng.choice((0, 0, 3, 50))), rng.random() < 0.5, rng.choice((0, 1, 3))
-        plain.mvcc.deleted = None
+        plain.mvcc.forget_spans()
         refreshes = [each.mvcc.refresh_span(first, last, read_ts, ts, b"", 99)[:3] for each in (machine, plain)]
         actual, expected = (scan(each, read_ts, reverse, limit, first, last) for each in (machine, plain))
         assert (actual.rows, actual.intent, refreshes[0]) == (expected.rows, expected.intent, refreshes[1])
@@ -72,6 +73,17 @@ def test_head_of_a_queue_costs_the_same_however_many_items_were_consumed(reverse
     older_ts = len(keys) - 40  # A transaction that is a little behind steps only over the latest deletes.
     assert scan(machine, older_ts, reverse, 1).keys_scanned <= read.RUN_KEYS_MIN + 2
     assert machine.mvcc.refresh_span(FIRST, LAST, older_ts, len(keys), TXN, 9_999).keys_scanned <= 60
+
+
+def test_refresh_of_a_long_scan_visits_only_the_pages_that_were_written_since():
+    machine, page = standalone_range(FIRST, LAST), read.UNCHANGED_KEYS_MIN
+    machine.mvcc.put_versions([(key(number), b"v") for number in range(3 * page)], 1, TXN)
+    position = FIRST
+    while position is not None:
+        position = scan(machine, 2, limit=page, first=position).resume_key
+    assert machine.mvcc.refresh_span(FIRST, LAST, 2, 4, b"", 9_999) == (None, None, None, 0)
+    machine.mvcc.put_version(encode_key(key(page + 7)), 3, TXN, b"changed")
+    assert machine.mvcc.refresh_span(FIRST, LAST, 2, 4, b"", 9_999) == (None, key(page + 7), None, page)
 
 
 def test_restored_rows_are_not_skipped():

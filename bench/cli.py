@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-from argosy.bench.commands import all_commands
+from argosy.bench.commands import FAMILIES, commands_of
 from argosy.bench.commands.output import EXIT_INTERRUPTED
 from argosy.bench.harness.compiled_build import exec_compiled_build
 from argosy.bench.results.errors import BenchFailed
@@ -23,11 +23,14 @@ from argosy.testing.checkers.history import Violation
 
 
 class BenchGroup(click.Group):
-    """A command group that reports a failed measurement in one line and lists commands in definition order."""
+    """A command group that reports a failed measurement in one line and lists its commands by family."""
 
-    def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the commands in definition order: the suite, the single benchmarks, then the tools."""
-        return list(self.commands)
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the commands of each family under its heading, with the summaries of all families in one column."""
+        width = max(map(len, self.commands))
+        for family, heading in FAMILIES.items():
+            with formatter.section(heading):
+                formatter.write_dl([(f"{each.name:{width}}", each.short_help or "") for each in commands_of(family)])
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command, and turn failed measurements and interrupts into exit codes."""
@@ -70,8 +73,9 @@ def main() -> None:
         raise click.ClickException(f"ARGOSY_BENCH_DIR is not a directory: {os.environ['ARGOSY_BENCH_DIR']}")
 
 
-for command in all_commands():
-    main.add_command(command)
+for family in FAMILIES:
+    for command in commands_of(family):
+        main.add_command(command)
 
 
 def run() -> None:

@@ -1,33 +1,25 @@
 """The `argosy bench` commands, with one module per family.
 
-`FAMILIES` lists the modules in the order of `--help`. Every click command that such a module defines is registered.
+`FAMILIES` maps each module to its heading in `--help`. Every click command that such a module defines is registered.
 A command imports its scenario when it runs, which keeps `--help` fast. `options` and `output` hold what they share.
 """
 
-from collections.abc import Iterator
 from importlib import import_module
 
 import click
 
-FAMILIES = (
-    "suite",
-    "key_value",
-    "scaling",
-    "balance",
-    "resilience",
-    "contention",
-    "bulk",
-    "backup",
-    "metrics",
-    "embedded",
-    "sql",
-    "models",
-    "compare",
-)
+FAMILIES = {
+    "suite": "Suite and results",
+    "key_value": "Key-value requests",
+    "scaling": "Cluster size and balancing",
+    "resilience": "Faults and overload",
+    "bulk": "Bulk data",
+    "embedded": "Embedded databases",
+    "sql": "SQL",
+    "models": "Simulator and scheduler",
+}
 
 
-def all_commands() -> Iterator[click.Command]:
-    """Yield the commands of every family, in definition order."""
-    for family in FAMILIES:
-        members = vars(import_module(f"{__name__}.{family}")).values()
-        yield from (each for each in members if isinstance(each, click.Command))
+def commands_of(family: str) -> list[click.Command]:
+    """Return the commands of a family, in definition order."""
+    return [each for each in vars(import_module(f"{__name__}.{family}")).values() if isinstance(each, click.Command)]

@@ -2,11 +2,7 @@
 
 import click
 
-from argosy.bench.commands.options import (
-    SECONDS_TYPE,
-    json_option,
-    seed_option,
-)
+from argosy.bench.commands.options import SECONDS_TYPE, json_option, seed_option
 from argosy.bench.commands.output import run_and_print
 
 

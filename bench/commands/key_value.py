@@ -9,21 +9,24 @@ from argosy.bench.commands.options import (
     NODES_MAX,
     SECONDS_TYPE,
     json_option,
+    nodes_option,
+    operation_options,
+    peer_option,
     reject_ignored_options,
+    runs_option,
     seed_option,
 )
 from argosy.bench.commands.output import run_and_print
 
 
 @click.command(short_help="Measure puts, gets or the YCSB workloads A to F.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@nodes_option
 @click.option("--connections", default=64, type=click.IntRange(1, 4096), help="Open this many TCP connections.")
 @click.option(
     "--inflight", default=1, type=click.IntRange(1, 1024), help="Keep this many requests in flight per connection."
 )
 @click.option("--ranges", default=1, type=click.IntRange(1, 1024), help="Spread the keys over this many ranges.")
-@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
-@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@operation_options
 @click.option(
     "--ycsb", "mixes", multiple=True, type=click.Choice("ABCDEF"), help="Run this YCSB workload. May be repeated."
 )
@@ -37,7 +40,7 @@ from argosy.bench.commands.output import run_and_print
 )
 @click.option("--value-bytes", default=1_000, type=click.IntRange(100, 1 << 20), help="Use YCSB records of this size.")
 @click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@runs_option
 @click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios. Not for --ycsb.")
 @seed_option
 @json_option
@@ -72,7 +75,7 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
 
 
 @click.command(short_help="Measure transactions that span two ranges.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@nodes_option
 @click.option("--clients", default=64, type=click.IntRange(1, 1024), help="Run this many concurrent clients.")
 @click.option(
     "--connections",
@@ -85,8 +88,8 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     "--accounts", default=10_000, type=click.IntRange(10, 1_000_000), help="Create this many accounts per range."
 )
 @click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
-@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
+@runs_option
+@peer_option
 @seed_option
 @json_option
 def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
@@ -106,11 +109,11 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
 
 @click.command(short_help="Measure watches, compare-and-set, locks and leases.")
 @click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@runs_option
 @click.option("--leases", default=10_000, type=click.IntRange(0, 100_000), help="Keep this many idle leases alive.")
 @click.option("--watches", default=1_000, type=click.IntRange(0, 5_000), help="Keep this many idle watches open.")
 @click.option("--idle-seconds", default=10.0, type=SECONDS_TYPE, help="Measure their cost for this long.")
-@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
+@peer_option
 @json_option
 def coordination(as_json: bool, peer: str | None, **options: Any) -> None:
     """Measure the coordination primitives on three nodes, from one asyncio process.
@@ -135,8 +138,8 @@ def coordination(as_json: bool, peer: str | None, **options: Any) -> None:
 @click.option("--ranges", default=1, type=click.IntRange(1, 100), help="Spread Argosy's keys over this many ranges.")
 @click.option("--keys", default=10_000, type=click.IntRange(100, 1_000_000), help="Load this many keys first.")
 @click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
-@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
+@runs_option
+@peer_option
 @seed_option
 @json_option
 def etcd(as_json: bool, peer: str | None, **options: Any) -> None:
@@ -159,3 +162,36 @@ def idle(ranges: int, seconds: float, as_json: bool) -> None:
     from argosy.bench.scenarios.idle import run
 
     run_and_print(as_json, lambda progress: run(ranges, seconds, progress))
+
+
+@click.command(short_help="Measure many clients on one counter against one client.")
+@nodes_option
+@click.option("--clients", default=64, type=click.IntRange(2, 4096), help="Run this many clients.")
+@click.option("--connections", default=4, type=click.IntRange(1, 256), help="Spread them over this many connections.")
+@click.option("--seconds", default=4.0, type=SECONDS_TYPE, help="Make each run this long.")
+@runs_option
+@json_option
+def contention(as_json: bool, **shape: Any) -> None:
+    """Increment one key through `db.run` with many clients and with one, in alternating runs.
+
+    The last line has the ratio of the rates. p99_over_mean shows how evenly the clients are served, and
+    attempts_per_commit how much work is wasted.
+    """
+    from argosy.bench.scenarios.contention import ContentionParams, run
+
+    run_and_print(as_json, lambda progress: run(ContentionParams(**shape), progress))
+
+
+@click.command(short_help="Measure what scraping metrics costs.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Run this many nodes in each cluster.")
+@click.option("--connections", default=64, type=click.IntRange(1, 4096), help="Open this many connections.")
+@click.option("--inflight", default=1, type=click.IntRange(1, 1024), help="Keep this many puts in flight on each.")
+@click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=9, type=click.IntRange(1), help="Report the median of this many pairs of runs.")
+@json_option
+def metrics(as_json: bool, **shape: Any) -> None:
+    """Measure the put throughput of a cluster whose nodes are scraped every second, against one without gateways."""
+    from argosy.bench.scenarios.kv import KvParams
+    from argosy.bench.scenarios.metrics import run
+
+    run_and_print(as_json, lambda progress: run(KvParams(ranges=1, operation="put", **shape), progress))

@@ -2,9 +2,7 @@
 
 import click
 
-from argosy.bench.commands.options import (
-    json_option,
-)
+from argosy.bench.commands.options import json_option
 from argosy.bench.commands.output import run_and_print
 from argosy.cli.support.options import StrictFloatRange
 

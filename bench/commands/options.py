@@ -23,6 +23,16 @@ def seed_option(command: Command) -> Command:
     return click.option("--seed", default=1, help="Seed the random choices of the clients.")(command)
 
 
+def operation_options(command: Command) -> Command:
+    """Add --read and --write, which set `operation` to "get" or "put"."""
+    read = click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
+    write = click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+    return read(write(command))
+
+
+nodes_option = click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+runs_option = click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+peer_option = click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
 SECONDS_TYPE = StrictFloatRange(0.01)  # The duration of one run.
 
 

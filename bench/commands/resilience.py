@@ -4,21 +4,15 @@ from typing import Any
 
 import click
 
-from argosy.bench.commands.options import (
-    NODES_MAX,
-    SECONDS_TYPE,
-    json_option,
-    seed_option,
-)
+from argosy.bench.commands.options import SECONDS_TYPE, json_option, nodes_option, operation_options, seed_option
 from argosy.bench.commands.output import run_and_print
 from argosy.cli.support.options import StrictFloatRange
 from argosy.testing.workloads import WORKLOADS
 
 
 @click.command(short_help="Measure goodput at 2 and 10 times the sustainable load.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
-@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
-@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@nodes_option
+@operation_options
 @click.option("--seconds", default=4.0, type=SECONDS_TYPE, help="Make each run this long.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many rounds.")
 @json_option
@@ -64,7 +58,7 @@ def failover(trials: int, as_json: bool) -> None:
 
 @click.command(short_help="Check consistency on real nodes, optionally with a crash.")
 @click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="Run this workload.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@nodes_option
 @click.option("--clients", default=8, type=click.IntRange(1, 256), help="Run this many clients, one per connection.")
 @click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Run for this long.")
 @click.option(

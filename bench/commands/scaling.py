@@ -1,4 +1,4 @@
-"""Commands that measure throughput and cost by cluster size."""
+"""Commands that measure throughput and cost by cluster size, and the balancing of load."""
 
 from functools import partial
 from typing import Any
@@ -9,6 +9,7 @@ from argosy.bench.commands.options import (
     NODES_MAX,
     SECONDS_TYPE,
     json_option,
+    operation_options,
     parse_cluster_sizes,
     reject_ignored_options,
     seed_option,
@@ -152,8 +153,7 @@ def simulated_scale(as_json: bool, **options: Any) -> None:
     "--inflight", default=16, type=click.IntRange(1, 1024), help="Keep this many requests in flight per connection."
 )
 @click.option("--ranges", default=2, type=click.IntRange(1, 64), help="Create this many ranges per node.")
-@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
-@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@operation_options
 @click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs per size.")
 @seed_option
@@ -173,3 +173,24 @@ def scale(as_json: bool, **shape: Any) -> None:
     from argosy.bench.scenarios.scaling.request_cost import ScaleParams, run
 
     run_and_print(as_json, lambda progress: run(ScaleParams(**shape), progress))
+
+
+@click.command(short_help="Measure how well a load on one range spreads by itself.")
+@click.option("--nodes", default=6, type=click.IntRange(3, NODES_MAX), help="Start this many nodes.")
+@click.option("--workload", default="put", type=click.Choice(("put", "get")), help="Send these requests.")
+@click.option("--inflight", default=384, type=click.IntRange(1, 8192), help="Keep this many requests in flight.")
+@share_option
+@click.option("--settle", default=60.0, type=SECONDS_TYPE, help="Give the cluster this many seconds to balance.")
+@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Measure each cluster for this long.")
+@seed_option
+@json_option
+def skew(as_json: bool, **options: Any) -> None:
+    """Compare a load that starts on one range with the same load on one range per node.
+
+    The keys are uniformly random, and every node has the same CPU share. The first cluster is split by hand and keeps
+    its ranges. The second has the default settings, and is measured after --settle seconds under load.
+    `balanced_to_by_hand` is the ratio of their throughputs. With --json, the row has a timeline.
+    """
+    from argosy.bench.scenarios.scaling.skew import SkewParams, run
+
+    run_and_print(as_json, partial(run, SkewParams(**options)))

@@ -6,11 +6,7 @@ from itertools import chain
 
 import click
 
-from argosy.bench.commands.options import (
-    SECONDS_TYPE,
-    json_option,
-    seed_option,
-)
+from argosy.bench.commands.options import SECONDS_TYPE, json_option, seed_option
 from argosy.bench.commands.output import run_and_print
 from argosy.bench.results.statistics import ResultRow
 from argosy.cli.support.options import StrictFloatRange

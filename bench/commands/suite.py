@@ -1,4 +1,4 @@
-"""Commands that run the suite and write its report."""
+"""Commands that run the suite, write its report and compare results."""
 
 import sys
 from pathlib import Path
@@ -6,9 +6,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from argosy.bench.commands.options import (
-    seed_option,
-)
+from argosy.bench.commands.options import seed_option
 from argosy.bench.commands.output import EXIT_INTERRUPTED, prepare_output_dir
 from argosy.bench.suite.sections import SECTION_NAMES
 from argosy.cli.support.options import StrictFloatRange
@@ -72,3 +70,29 @@ def report(results: Path, output: Path) -> None:
             f"{results} contains no suite results; pass a results.json from `argosy bench suite`"
         )
     click.echo(html.write_report(output, rows))
+
+
+@click.command(short_help="Compare two result files.")
+@click.argument("old", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.argument("new", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.option("--fail", is_flag=True, help="Exit with code 1 if a metric got worse.")
+@click.option("--all", "everything", is_flag=True, help="Also print the metrics that did not change.")
+@click.option("--json", "as_json", is_flag=True, help="Print all metrics as JSON lines.")
+def compare(old: Path, new: Path, fail: bool, everything: bool, as_json: bool) -> None:
+    """Compare two result files from --json or `argosy bench suite`, and print the changes that exceed noise.
+
+    Rows are matched by system, operation and parameters. Matching rows within one file count as additional runs. A
+    metric has changed if the ranges of its runs do not overlap and the medians differ by at least 5%. Metrics with
+    fewer than three runs in either file are not judged.
+    """
+    from argosy.bench.results.compare import compare_results, machine_mismatch_warning, read_results
+    from argosy.bench.results.console import print_changes
+
+    before, after = read_results(old), read_results(new)
+    changes, unmatched = compare_results(before, after)
+    print_changes(changes, as_json, everything)
+    for text in (*unmatched, machine_mismatch_warning(before, after)):
+        if text:
+            click.echo(text, err=True)
+    if fail and any(each.verdict == "worse" for each in changes):
+        sys.exit(1)

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
@@ -79,6 +80,11 @@ class ProcessCluster(ClusterAdmin):
             self._print_logs()
         kill_and_clean_up(self.processes, self.directory)
 
+    @property
+    def pids(self) -> list[int]:
+        """The process id of each slot."""
+        return [process.pid for process in self.processes]
+
     def start(self, count: int, settings: ClusterSettings | None = None) -> None:
         """Start `count` nodes, and wait until the placement driver knows all of them and all ranges are healthy."""
         self.add_node()
@@ -120,6 +126,14 @@ class ProcessCluster(ClusterAdmin):
     def leaders(self) -> list[int]:
         """Return the leader's node id for each user range in key order, or 0 where the leader is unknown."""
         return [status.leader for status in self.ranges() if status.descriptor.end > USER_SPACE]
+
+    def busiest_leader(self, start: bytes = USER_SPACE) -> int:
+        """Wait for a known leader, and return the id of the node that leads the most ranges from `start` on."""
+
+        def count() -> Counter[int]:
+            return Counter(each.leader for each in self.ranges() if each.leader and each.descriptor.end > start)
+
+        return wait_for("a known leader", count).most_common(1)[0][0]
 
     def add_node(self) -> int:
         """Start another node process that joins the cluster, and return its slot."""

@@ -14,7 +14,7 @@ from pathlib import Path
 from types import TracebackType
 
 from argosy.bench.harness.cluster import is_healthy, wait_for
-from argosy.bench.harness.processes import cpu_seconds, free_ports, kill_and_clean_up
+from argosy.bench.harness.processes import CpuMeter, free_ports, kill_and_clean_up
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
 
@@ -148,18 +148,14 @@ class EtcdCluster:
 
     def _run(self, operation: str, connections: int, inflight: int, requests: int) -> RunResult:
         """Send `requests` requests to the leader. Raises BenchFailed unless all of them succeed."""
-        before = [cpu_seconds(process.pid) for process in self.processes]
-        started = time.monotonic()
+        meter = CpuMeter([process.pid for process in self.processes])
         latencies = self._run_h2load(self.leader, operation, requests, connections, inflight)
-        seconds = time.monotonic() - started
+        usage = meter.usage()
         if latencies is None:
             raise BenchFailed(f"etcd: some of {requests} {operation} requests failed")
-        cpu_used = [cpu_seconds(each.pid) - start for each, start in zip(self.processes, before, strict=True)]
         span = (latencies[-1][0] - latencies[0][0]) / 1e6  # Uses h2load's clock, which excludes its startup.
         sorted_latencies = sorted(each[1] for each in latencies)
-        result = RunResult(
-            requests, span if span > 0 else seconds, sorted_latencies, [each * 1e6 / requests for each in cpu_used]
-        )
+        result = RunResult(requests, span if span > 0 else usage.seconds, sorted_latencies, usage.per_request(requests))
         self._rates[operation, connections, inflight] = result.per_second
         return result
 

@@ -5,8 +5,12 @@ import shutil
 import signal
 import socket
 import subprocess
-from collections.abc import Iterable
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
+
+from argosy.bench.results.statistics import RunResult
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
@@ -67,3 +71,38 @@ def system_busy_seconds() -> float:
     """Return the total busy time of all cores since boot."""
     user, nice, system, _, _, interrupts, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
     return (user + nice + system + interrupts + soft) / TICKS_PER_SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class CpuUsage:
+    """The duration of an interval, and the CPU seconds of each server, of the load and of the whole machine in it."""
+
+    seconds: float
+    servers: list[float]
+    load: float
+    machine: float
+
+    def per_request(self, requests: int) -> list[float]:
+        """Return each server's CPU microseconds per request."""
+        return [each * 1e6 / max(1, requests) for each in self.servers]
+
+    def as_run(self, requests: int, latencies: Iterable[float]) -> RunResult:
+        """Return the interval as a run of `requests` requests, with latencies in microseconds."""
+        others = max(0.0, self.machine - sum(self.servers) - self.load) / self.seconds
+        cpu = self.per_request(requests)
+        return RunResult(requests, self.seconds, sorted(latencies), cpu, self.load / self.seconds, others)
+
+
+class CpuMeter:
+    """The CPU use of the servers `pids`, of this process and of the machine, from the meter's creation on."""
+
+    def __init__(self, pids: Sequence[int]) -> None:
+        self._pids = pids
+        self._servers, self._machine = [cpu_seconds(pid) for pid in pids], system_busy_seconds()
+        self._own, self.started = time.process_time(), time.perf_counter()
+
+    def usage(self) -> CpuUsage:
+        """Return the use since the start."""
+        seconds, own = time.perf_counter() - self.started, time.process_time() - self._own
+        servers = [cpu_seconds(pid) - before for pid, before in zip(self._pids, self._servers, strict=True)]
+        return CpuUsage(seconds, servers, own, system_busy_seconds() - self._machine)

@@ -6,17 +6,18 @@ the result of `measure` includes its CPU usage.
 """
 
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import chain
 from typing import Any
 
 import trio
 from trio.lowlevel import enable_ki_protection
 
 from argosy.bench.harness.cluster import ProcessCluster
-from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
+from argosy.bench.harness.processes import CpuMeter
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
@@ -46,13 +47,18 @@ async def connect_client(address: str) -> AsyncIterator[ExecuteFn]:
         yield lambda operation: runner.run(operation(connection.core))
 
 
-def prepare(cluster: ProcessCluster, workload: Workload) -> None:
-    """Load the workload's initial data."""
+@asynccontextmanager
+@enable_ki_protection
+async def _connect_clients(cluster: ProcessCluster, count: int) -> AsyncIterator[list[ExecuteFn]]:
+    async with AsyncExitStack() as stack:
+        yield [await stack.enter_async_context(connect_client(cluster.address())) for _ in range(count)]
+
+
+@contextmanager
+def loaded(cluster: ProcessCluster, workload: Workload) -> Iterator[None]:
+    """Load the workload's initial data, and run its final reads if the block succeeds."""
     trio.run(_run_once, cluster.address(), workload.prepare)
-
-
-def finish(cluster: ProcessCluster, workload: Workload) -> None:
-    """Run the workload's final reads."""
+    yield
     trio.run(_run_once, cluster.address(), workload.finish)
 
 
@@ -104,37 +110,21 @@ def measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig, progr
 
 async def _measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig, progress: ProgressFn) -> RunResult:
     recorder = LatencyRecorder(load.current_operations)
-    async with AsyncExitStack() as stack:
-        executors = [
-            await stack.enter_async_context(connect_client(cluster.address())) for _ in range(load.connections)
-        ]
+    async with _connect_clients(cluster, load.connections) as executors:
         async with trio.open_nursery() as nursery:
             for number in range(load.connections * load.inflight):
                 nursery.start_soon(_client_loop, executors[number % load.connections], workload, number + 1, recorder)
             await trio.sleep(WARMUP_SECONDS)
-            before, busy = _node_cpu_seconds(cluster), system_busy_seconds()
-            client_cpu_before, started = time.process_time(), time.perf_counter()
+            meter = CpuMeter(cluster.pids)
             recorder.recording = True
-            while (elapsed := time.perf_counter() - started) < load.seconds or not recorder.completed:
+            while (elapsed := time.perf_counter() - meter.started) < load.seconds or not recorder.completed:
                 progress(f"{workload.name}: {elapsed:.1f} of {load.seconds:g} s, {recorder.completed:,} operations")
                 await trio.sleep(min(PROGRESS_INTERVAL_SECONDS, max(0.01, load.seconds - elapsed)))
             recorder.stopped = True
-        duration = time.perf_counter() - started
-        client_cores = (time.process_time() - client_cpu_before) / duration
-        after, busy = _node_cpu_seconds(cluster), system_busy_seconds() - busy
+        usage = meter.usage()
     _require_success(workload)
-    cpu_per_request = [(end - start) * 1e6 / recorder.completed for start, end in zip(before, after, strict=True)]
-    all_latencies = sorted(each for latencies in recorder.latencies.values() for each in latencies)
-    other_cores = max(0.0, (busy - sum(after) + sum(before)) / duration - client_cores)
-    return RunResult(
-        recorder.completed,
-        duration,
-        all_latencies,
-        cpu_per_request,
-        client_cores,
-        other_cores,
-        recorder.latencies if load.current_operations else {},
-    )
+    run = usage.as_run(recorder.completed, chain.from_iterable(recorder.latencies.values()))
+    return replace(run, by_operation=recorder.latencies) if load.current_operations else run
 
 
 async def _client_loop(execute: ExecuteFn, workload: Workload, number: int, recorder: LatencyRecorder) -> None:
@@ -182,17 +172,12 @@ async def _run_paced(
                 sent += 1
             await trio.sleep(max(0.0, due - time.perf_counter()))
 
-    async with AsyncExitStack() as stack:
-        executors = [await stack.enter_async_context(connect_client(cluster.address())) for _ in range(connections)]
-        async with trio.open_nursery() as requests, trio.open_nursery() as pacer:
-            pacer.start_soon(start_steps, executors, requests)
-            await trio.to_thread.run_sync(scenario, abandon_on_cancel=True)
-            pacer.cancel_scope.cancel()
+    clients = _connect_clients(cluster, connections)
+    async with clients as executors, trio.open_nursery() as requests, trio.open_nursery() as pacer:
+        pacer.start_soon(start_steps, executors, requests)
+        await trio.to_thread.run_sync(scenario, abandon_on_cancel=True)
+        pacer.cancel_scope.cancel()
     return sorted(samples)
-
-
-def _node_cpu_seconds(cluster: ProcessCluster) -> Sequence[float]:
-    return [cpu_seconds(process.pid) for process in cluster.processes]
 
 
 def _require_success(workload: Workload) -> None:

@@ -5,7 +5,7 @@ microseconds per request, both for each server (including its child processes) a
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from statistics import median
 from typing import Any
 
@@ -85,6 +85,25 @@ def summary_row(
         row["cores_of_others"] = round(median(run.other_cores for run in runs), 2)
     by_operation = _latencies_by_operation(runs)
     return row | ({"by_operation": by_operation} if by_operation else {}) | extra | {"runs": per_run}
+
+
+def shape_of(params: Any, *ignored: str) -> dict[str, Any]:
+    """Return the fields of a dataclass that must match for two rows to be comparable."""
+    return {name: value for name, value in asdict(params).items() if name not in ("seconds", "runs", "seed", *ignored)}
+
+
+def outage_row(operation: str, shape: Mapping[str, int], durations: Sequence[float]) -> ResultRow:
+    """Summarize the seconds that an outage lasted in several trials."""
+    return {
+        "peer": "argosy",
+        "operation": operation,
+        "shape": dict(shape),
+        "trials": len(durations),
+        "seconds_median": round(median(durations), 2),
+        "seconds_min": round(min(durations), 2),
+        "seconds_max": round(max(durations), 2),
+        "runs": {"seconds": [round(each, 3) for each in durations]},
+    }
 
 
 def _latencies_by_operation(runs: Sequence[RunResult]) -> ResultRow:

@@ -9,13 +9,13 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 
 from argosy.bench.harness import etcd, runner
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_for
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
-from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
+from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, shape_of, summary_row
 from argosy.bench.workloads.transfers import TransferWorkload, bank_split_keys
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
@@ -34,20 +34,13 @@ class BankParams:
     runs: int = 3
     seed: int = 1
 
-    def to_json(self) -> dict[str, int]:
-        """Return the parameters that must match for two rows to be comparable."""
-        shape = asdict(self)
-        for name in ("seconds", "runs", "seed"):
-            del shape[name]
-        return shape
-
 
 def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
     """Run the benchmark and return Argosy's row. With the etcd baseline, add etcd's row and the ratios."""
     if baseline != "etcd":
         progress(f"starting {params.nodes} nodes")
         argosy_runs, leaders = _measure(params, progress, lambda: None)
-        return [summary_row("argosy", "transfer", params.to_json(), argosy_runs, leaders=leaders)]
+        return [summary_row("argosy", "transfer", shape_of(params), argosy_runs, leaders=leaders)]
     etcd.require_etcd()
     etcd_runs: list[RunResult] = []
     progress(f"starting {params.nodes} nodes and {etcd.MEMBERS} etcd members")
@@ -59,7 +52,7 @@ def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[
             etcd_runs.append(etcd_cluster.run_for("txn", params.clients, 1, params.seconds))
 
         argosy_runs, leaders = _measure(params, progress, run_etcd)
-    argosy_row = summary_row("argosy", "transfer", params.to_json(), argosy_runs, leaders=leaders)
+    argosy_row = summary_row("argosy", "transfer", shape_of(params), argosy_runs, leaders=leaders)
     etcd_shape = {"clients": params.clients, "connections": params.clients}
     etcd_row = summary_row("etcd", "compare-and-put", etcd_shape, etcd_runs, leader=etcd_cluster.leader)
     return [argosy_row, etcd_row, ratio_row(argosy_row, etcd_row)]
@@ -76,13 +69,12 @@ def _measure(
         cluster.split_at(bank_split_keys(params.ranges))
         cluster.wait_healthy(params.nodes)
         leaders = spread_leaders(cluster, min(params.nodes, params.ranges))
-        runner.prepare(cluster, workload)
         load = runner.LoadConfig(params.connections, params.clients // params.connections, params.seconds)
-        for _ in range(params.runs):
-            runs.append(runner.measure(cluster, workload, load, progress))
-            after_run()
-        progress("bank: verifying the current and past total balances")
-        runner.finish(cluster, workload)
+        with runner.loaded(cluster, workload):
+            for _ in range(params.runs):
+                runs.append(runner.measure(cluster, workload, load, progress))
+                after_run()
+            progress("bank: verifying the current and past total balances")
     workload.check()
     return runs, leaders
 

@@ -12,7 +12,7 @@ from statistics import fmean, median
 import argosy
 from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
-from argosy.bench.harness.processes import cpu_seconds
+from argosy.bench.harness.processes import CpuMeter
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
@@ -67,22 +67,16 @@ async def _measure(cluster: ProcessCluster, params: ContentionParams, clients: i
         await databases[0].put(KEY, "0")
         tasks = asyncio.gather(*[load.run_client(databases[each % len(databases)]) for each in range(clients)])
         await asyncio.sleep(min(WARMUP_SECONDS, params.seconds))
-        cpu_before = [cpu_seconds(each.pid) for each in cluster.processes]
-        started, client_cpu, load.recording = time.perf_counter(), time.process_time(), True
+        meter, load.recording = CpuMeter(cluster.pids), True
         await asyncio.wait([tasks], timeout=params.seconds)
         while not tasks.done() and not load.latencies:
             await asyncio.wait([tasks], timeout=params.seconds)
         load.recording, load.stopped = False, True
-        seconds, client_cpu = time.perf_counter() - started, time.process_time() - client_cpu
-        cpu = [cpu_seconds(each.pid) - before for each, before in zip(cluster.processes, cpu_before, strict=True)]
+        usage = meter.usage()
         await tasks
         if await databases[0].get(KEY) != b"%d" % load.commits:
             raise BenchFailed(f"the counter differs from the {load.commits} committed increments")
-    count = len(load.latencies)
-    result = RunResult(
-        count, seconds, sorted(load.latencies), [1e6 * each / count for each in cpu], client_cpu / seconds
-    )
-    return result, load.attempts / load.commits
+    return usage.as_run(len(load.latencies), load.latencies), load.attempts / load.commits
 
 
 def _summarize(peer: str, shape: ResultRow, measured: list[tuple[RunResult, float]]) -> ResultRow:

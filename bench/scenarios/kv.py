@@ -4,16 +4,16 @@ This module looks up the routes, controls the process of `bench/harness/wire/loa
 time of the nodes before and after each run.
 """
 
-import json
-import subprocess
-import sys
-from collections.abc import Callable
-from dataclasses import asdict, dataclass
-from typing import Any
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
 
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
-from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
+from argosy.bench.harness.load_processes import Worker, exchange, load_processes
+from argosy.bench.harness.processes import CpuMeter
+from argosy.bench.harness.wire.load_generator import GeneratorConfig
 from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
@@ -45,60 +45,30 @@ class KvParams:
         return {name: getattr(self, name) for name in names}
 
 
-class GeneratorProcess:
-    """A context manager that runs the load generator as a child process."""
+@contextmanager
+def closed_loop(cluster: ProcessCluster, params: KvParams) -> Iterator[Callable[[float], RunResult]]:
+    """Start the load generator, and yield a function that measures one run of the given seconds.
 
-    def __init__(self, cluster: ProcessCluster, params: KvParams) -> None:
-        self._config = {
-            "operation": params.operation,
-            "connections": params.connections,
-            "inflight": params.inflight,
-            "keys": KEYS_PER_RANGE,
-            "seed": params.seed,
-            "created_ts": cluster.request(GetTimestamps(1)).first,
-            "routes": [asdict(each) for each in lookup_routes(cluster, params.ranges)],
-        }
-        command = [sys.executable, "-m", "argosy.bench.harness.wire.load_generator"]
-        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    The function raises BenchFailed if a reply was wrong or a refusal.
+    """
+    created_ts, routes = cluster.request(GetTimestamps(1)).first, lookup_routes(cluster, params.ranges)
+    config = GeneratorConfig(
+        params.operation, params.connections, params.inflight, KEYS_PER_RANGE, params.seed, created_ts, routes
+    )
+    with load_processes("argosy.bench.harness.wire.load_generator", [config]) as workers:
+        yield partial(_measure_run, cluster, workers)
 
-    def __enter__(self) -> "GeneratorProcess":
-        try:
-            self._exchange(json.dumps(self._config))
-        except BaseException:  # Clean up after Ctrl-C as well.
-            self._stop()
-            raise
-        return self
 
-    def __exit__(self, *_: object) -> None:
-        self._stop()
-
-    def _stop(self) -> None:
-        self._process.kill()
-        self._process.wait()
-        for pipe in (self._process.stdin, self._process.stdout):
-            if pipe is not None:
-                pipe.close()
-
-    def run(self, seconds: float) -> dict[str, Any]:
-        """Send load for `seconds` and return the results. Raises BenchFailed if a reply was wrong or a refusal."""
-        row = self._exchange(str(seconds))
-        if row["refused"]:
-            raise BenchFailed(
-                f"{row['refused']} of {row['requests']} requests were refused because a leader moved during the "
-                "run; run the benchmark again"
-            )
-        return row
-
-    def _exchange(self, line: str) -> dict[str, Any]:
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        self._process.stdin.write(line + "\n")
-        self._process.stdin.flush()
-        response_line = self._process.stdout.readline()
-        if not response_line:
-            raise BenchFailed("the load generator exited; see its error message above")
-        response: dict[str, Any] = json.loads(response_line)
-        return response
+def _measure_run(cluster: ProcessCluster, workers: list[Worker], seconds: float) -> RunResult:
+    meter = CpuMeter(cluster.pids)
+    (row,) = exchange(workers, [str(seconds)])
+    usage = replace(meter.usage(), seconds=row["seconds"], load=row["cpu_seconds"])
+    if row["refused"]:
+        raise BenchFailed(
+            f"{row['refused']} of {row['requests']} requests were refused because a leader moved during the "
+            "run; run the benchmark again"
+        )
+    return usage.as_run(row["requests"], row["latencies"])
 
 
 def lookup_routes(cluster: ProcessCluster, ranges: int) -> list[LoadRoute]:
@@ -131,18 +101,6 @@ def _boundary_key_number(key: bytes) -> int:
     return 0 if key <= USER_SPACE + b"0" * KEY_DIGITS else KEY_SPACE_SIZE
 
 
-def measure_run(cluster: ProcessCluster, generator: GeneratorProcess, seconds: float) -> RunResult:
-    """Measure one run, including the CPU usage of the nodes and of other programs."""
-    before, busy = [cpu_seconds(process.pid) for process in cluster.processes], system_busy_seconds()
-    row = generator.run(seconds)
-    after, busy = [cpu_seconds(process.pid) for process in cluster.processes], system_busy_seconds() - busy
-    cpu_per_request = [(end - start) * 1e6 / row["requests"] for start, end in zip(before, after, strict=True)]
-    other_cores = max(0.0, (busy - sum(after) + sum(before)) / row["seconds"] - row["generator_share"])
-    return RunResult(
-        row["requests"], row["seconds"], row["latencies"], cpu_per_request, row["generator_share"], other_cores
-    )
-
-
 def start_cluster(cluster: ProcessCluster, params: KvParams) -> int:
     """Start the nodes and create the ranges. Returns the zero-based process index of the first range's leader."""
     cluster.start_settled(params.nodes, split_keys(params.ranges))
@@ -154,11 +112,11 @@ def measure_runs(
 ) -> list[RunResult]:
     """Do a warm-up run and then the measured runs, calling `after_run` after each measured run."""
     runs = []
-    with GeneratorProcess(cluster, params) as generator:
-        generator.run(WARMUP_SECONDS)
+    with closed_loop(cluster, params) as measure:
+        measure(WARMUP_SECONDS)
         for number in range(params.runs):
             progress(f"run {number + 1} of {params.runs}")
-            runs.append(measure_run(cluster, generator, params.seconds))
+            runs.append(measure(params.seconds))
             after_run()
     return runs
 

@@ -3,37 +3,29 @@
 Both clusters stay up, and their runs alternate. The monitored one is scraped only during its own runs.
 """
 
-import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection, HTTPException
 
-from argosy.bench.harness.cluster import START_SECONDS_MAX, ProcessCluster
-from argosy.bench.harness.processes import free_ports
+from argosy.bench.harness.cluster import START_SECONDS_MAX, GatewayCluster, ProcessCluster
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
-from argosy.bench.scenarios.kv import WARMUP_SECONDS, GeneratorProcess, KvParams, measure_run, start_cluster
+from argosy.bench.scenarios.kv import WARMUP_SECONDS, KvParams, closed_loop, start_cluster
 from argosy.gateway.process.protocols import PROTOCOLS
 
 SCRAPE_SECONDS = 1.0
 
 
-class MonitoredCluster(ProcessCluster):
-    """A cluster with `--http`. The node in slot k serves it on `http_ports[k]`."""
+class MonitoredCluster(GatewayCluster):
+    """A cluster that serves its metrics."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.http_ports: dict[int, int] = {}
-
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
-        port = self.http_ports.setdefault(slot, free_ports(1)[0])
-        return super()._spawn(slot, [*extra_args, f"--http=127.0.0.1:{port}"])
+    listen_option = "--http"
 
     def scrape(self) -> bool:
         """Fetch every node's metrics, and return whether all nodes have answered."""
-        for port in self.http_ports.values():
+        for port in self.ports.values():
             with closing(HTTPConnection("127.0.0.1", port, timeout=START_SECONDS_MAX)) as connection:
                 try:
                     connection.request("GET", "/metrics")
@@ -73,14 +65,14 @@ def run(params: KvParams, progress: ProgressFn) -> list[ResultRow]:
         progress(f"starting two clusters of {params.nodes} nodes")
         plain_leader, leader = start_cluster(plain, params), start_cluster(monitored, params)
         monitored.scrape()  # This waits for the gateways to start.
-        with GeneratorProcess(plain, params) as plain_load, GeneratorProcess(monitored, params) as load:
-            plain_load.run(WARMUP_SECONDS)
-            load.run(WARMUP_SECONDS)
+        with closed_loop(plain, params) as measure_plain, closed_loop(monitored, params) as measure:
+            measure_plain(WARMUP_SECONDS)
+            measure(WARMUP_SECONDS)
             for number in range(params.runs):
                 progress(f"metrics: pair {number + 1} of {params.runs}")
-                plain_runs.append(measure_run(plain, plain_load, params.seconds))
+                plain_runs.append(measure_plain(params.seconds))
                 with _scraping(monitored, scrapes):
-                    scraped_runs.append(measure_run(monitored, load, params.seconds))
+                    scraped_runs.append(measure(params.seconds))
         if not all(scrapes):
             raise BenchFailed(f"{scrapes.count(False)} of {len(scrapes)} scrapes failed")
     scraped = summary_row("scraped", params.operation, params.to_json(), scraped_runs, leader=leader)

@@ -3,13 +3,13 @@
 import random
 import time
 from collections.abc import Generator
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any
 
 from argosy.bench.harness import runner
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow, summary_row
+from argosy.bench.results.statistics import ResultRow, shape_of, summary_row
 from argosy.bench.workloads.distributions import DISTRIBUTIONS
 from argosy.bench.workloads.keys import split_keys
 from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
@@ -33,10 +33,7 @@ class YcsbParams:
 
     def to_json(self, mix: str) -> dict[str, Any]:
         """Return the parameters that must match for two rows to be comparable."""
-        shape = asdict(self)
-        for name in ("mixes", "seconds", "runs", "seed"):
-            del shape[name]
-        return shape | {"keys": self.keys or MIXES[mix].distribution}
+        return shape_of(self, "mixes") | {"keys": self.keys or MIXES[mix].distribution}
 
 
 def run(params: YcsbParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
@@ -56,10 +53,9 @@ def _measure(
     distribution = DISTRIBUTIONS[params.keys or mix.distribution](rng)
     workload = YcsbWorkload(rng, time.perf_counter, mix, records, distribution)
     progress(f"YCSB {name}: loading the records")
-    runner.prepare(cluster, workload)
     load = runner.LoadConfig(params.connections, params.inflight, params.seconds, workload.current_operations)
-    runs = [runner.measure(cluster, workload, load, progress) for _ in range(params.runs)]
-    progress(f"YCSB {name}: reading back all records")
-    runner.finish(cluster, workload)
+    with runner.loaded(cluster, workload):
+        runs = [runner.measure(cluster, workload, load, progress) for _ in range(params.runs)]
+        progress(f"YCSB {name}: reading back all records")
     workload.check()
     return summary_row("argosy", f"ycsb-{name}", params.to_json(name), runs, mix=mix.description)

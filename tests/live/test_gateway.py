@@ -46,14 +46,14 @@ class Cluster(MonitoredCluster):
         return super()._spawn(slot, [*extra_args, f"--label=note={HOSTILE}"])
 
     def get(self, slot, path):
-        return fetch(HTTPConnection("127.0.0.1", self.http_ports[slot], timeout=START_SECONDS_MAX), path)
+        return fetch(HTTPConnection("127.0.0.1", self.ports[slot], timeout=START_SECONDS_MAX), path)
 
     def metrics(self, slot):
         families = text_string_to_metric_families(self.get(slot, "/metrics")[1])
         return {(each.name, *each.labels.values()): each.value for family in families for each in family.samples}
 
     def total(self, name, *labels):
-        return sum(self.metrics(slot).get((f"argosy_{name}", *labels), 0) for slot in self.http_ports)
+        return sum(self.metrics(slot).get((f"argosy_{name}", *labels), 0) for slot in self.ports)
 
     def expect(self, slot, path, text):
         wait_for(f"{text!r} at {path}", lambda: text in self.get(slot, path)[1])
@@ -102,7 +102,7 @@ def check_metrics(cluster):
     assert cluster.total("request_duration_seconds_count", "put") > 0
     assert cluster.total("fsync_duration_seconds_count") >= 20 and cluster.total("elections_total") >= 2
     wait_for("one report of the cluster", lambda: cluster.total("cluster_nodes") == 3)
-    names = {key[0] for slot in cluster.http_ports for key in cluster.metrics(slot) if key[0].startswith("argosy_")}
+    names = {key[0] for slot in cluster.ports for key in cluster.metrics(slot) if key[0].startswith("argosy_")}
     assert set(re.findall(r"argosy_\w+", ALERT_RULES.read_text())) - names == {
         "argosy_certificate_expiry_timestamp_seconds"
     }
@@ -110,7 +110,7 @@ def check_metrics(cluster):
 
 
 def check_console(cluster, browser):
-    url = f"http://127.0.0.1:{cluster.http_ports[1]}/"
+    url = f"http://127.0.0.1:{cluster.ports[1]}/"
     browser.call("Page.navigate", url=url)
     browser.expect("tolerance", "Tolerates 1 more node failure")
     browser.expect("extent", "1 range")
@@ -158,7 +158,7 @@ def test_cluster_is_monitored_through_failures(tmp_path):
         os.kill(cluster.gateway_pids(3)[0], signal.SIGKILL)
         wait_for("a new gateway", lambda: len(cluster.gateway_pids(3)) == 2)
         cluster.expect(3, "/health/live", "true")
-        pages = [cluster.get(slot, "/metrics")[1] for slot in cluster.http_ports]
+        pages = [cluster.get(slot, "/metrics")[1] for slot in cluster.ports]
 
         with open_browser(tmp_path) as browser:
             check_console(cluster, browser)
@@ -188,7 +188,7 @@ def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
     with Cluster() as cluster:
 
         def get(path, password=None):
-            connection = HTTPSConnection("127.0.0.1", cluster.http_ports[1], timeout=START_SECONDS_MAX, context=context)
+            connection = HTTPSConnection("127.0.0.1", cluster.ports[1], timeout=START_SECONDS_MAX, context=context)
             login = {"Authorization": f"Basic {base64.b64encode(password).decode()}"} if password else {}
             return fetch(connection, path, Host="db1.example", **login)
 

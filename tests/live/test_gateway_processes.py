@@ -28,8 +28,8 @@ main()
 
 class Node(Cluster):
     def _spawn(self, slot, extra_args):
-        self.http_ports[slot], self.pg_port, self.etcd_port = free_ports(3)
-        ports = {"http": self.http_ports[slot], "pg-listen": self.pg_port, "etcd-listen": self.etcd_port}
+        self.ports[slot], self.pg_port, self.etcd_port = free_ports(3)
+        ports = {"http": self.ports[slot], "pg-listen": self.pg_port, "etcd-listen": self.etcd_port}
         command = [sys.executable, "-c", IMPATIENT_NODE, "start", f"--data={self.directory / 'n1'}"]
         command += [f"--listen={self.addresses[0]}", *(f"--{name}=127.0.0.1:{port}" for name, port in ports.items())]
         with (self.directory / "n1.log").open("ab") as log:

@@ -2,7 +2,7 @@
 
 A load that stops between runs would count its ramp-up and its drain, which matter when latencies are long.
 
-- `load`: `SteadyLoad`, which starts the processes and combines their samples.
+- `load`: `steady_load`, which starts the processes and combines their samples.
 - `worker`: one such process.
 - `sources`: the clients that a worker can use.
 """

@@ -1,14 +1,11 @@
 """Starts the load processes, and combines their samples with the CPU time of the servers."""
 
-import json
-import subprocess
-import sys
 import time
-from collections.abc import Sequence
-from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
-from typing import Any
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
 
+from argosy.bench.harness.load_processes import Worker, exchange, load_processes
 from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.errors import BenchFailed
@@ -39,33 +36,27 @@ class LoadSample:
         return RunResult(requests, self.seconds, self.latencies, per_request, sum(self.load_cores), others)
 
 
+@contextmanager
+def steady_load(spec: LoadSpec, processes: int = 1, server_pids: Sequence[int] = ()) -> Iterator["SteadyLoad"]:
+    """Divide a load among `processes` processes, and run it during the block. `server_pids` are sampled with it.
+
+    The steps in flight end with the block, so that no write arrives after the caller's checks or cleanup.
+    """
+    count = min(processes, spec.inflight)
+    specs = [
+        replace(spec, inflight=(spec.inflight + index) // count, seed=spec.seed * 1000 + index)
+        for index in range(count)
+    ]
+    with load_processes("argosy.bench.harness.steady.worker", specs, DRAIN_SECONDS_MAX) as workers:
+        yield SteadyLoad(workers, server_pids)
+
+
 class SteadyLoad:
-    """A context manager that divides a load among `processes` processes. `server_pids` are sampled with it."""
+    """A running load."""
 
-    def __init__(self, spec: LoadSpec, processes: int = 1, server_pids: Sequence[int] = ()) -> None:
-        count = min(processes, spec.inflight)
-        self._specs = [
-            replace(spec, inflight=(spec.inflight + index) // count, seed=spec.seed * 1000 + index)
-            for index in range(count)
-        ]
-        self._server_pids = server_pids
-        self._workers: list[subprocess.Popen[bytes]] = []
-
-    def __enter__(self) -> "SteadyLoad":
-        command = [sys.executable, "-m", "argosy.bench.harness.steady.worker"]
-        try:
-            for _ in self._specs:  # In their own process groups, Ctrl-C does not reach them in mid-step.
-                pipe = subprocess.PIPE
-                self._workers.append(subprocess.Popen(command, stdin=pipe, stdout=pipe, process_group=0))
-            self._exchange([json.dumps(asdict(spec)) for spec in self._specs])
-            self._last = self._read_counters()
-        except BaseException:
-            self._stop()
-            raise
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._stop()
+    def __init__(self, workers: Sequence[Worker], server_pids: Sequence[int]) -> None:
+        self._workers, self._server_pids = workers, server_pids
+        self._last = self._read_counters()
 
     def sample(self, seconds: float, until_success: bool = False) -> LoadSample:
         """Return the load since the last sample, once that is `seconds` old. Raises BenchFailed on a wrong reply.
@@ -76,7 +67,7 @@ class SteadyLoad:
         time.sleep(max(0.0, before[0] + seconds - time.monotonic()))
         while True:
             self._last = self._read_counters()
-            replies, elapsed = self._exchange([""] * len(self._workers)), self._last[0] - before[0]
+            replies, elapsed = exchange(self._workers, [""] * len(self._workers)), self._last[0] - before[0]
             if errors := [error for reply in replies for error in reply["errors"]]:
                 raise BenchFailed(errors[0])
             failed += sum(reply["failed"] for reply in replies)
@@ -98,30 +89,3 @@ class SteadyLoad:
 
     def _read_counters(self) -> list[float]:
         return [time.monotonic(), system_busy_seconds(), *map(cpu_seconds, self._server_pids)]
-
-    def _exchange(self, lines: Sequence[str]) -> list[dict[str, Any]]:
-        for worker, line in zip(self._workers, lines, strict=True):
-            assert worker.stdin is not None
-            with suppress(BrokenPipeError):
-                worker.stdin.write(line.encode() + b"\n")
-                worker.stdin.flush()
-        replies = [worker.stdout.readline() for worker in self._workers if worker.stdout is not None]
-        if not all(replies):
-            raise BenchFailed("a load process exited; see its error message above")
-        return [json.loads(reply) for reply in replies]
-
-    def _stop(self) -> None:
-        """Let the steps in flight end, so that no write arrives after the caller's checks or cleanup."""
-        try:
-            for worker in self._workers:
-                assert worker.stdin is not None
-                with suppress(BrokenPipeError):
-                    worker.stdin.close()
-            deadline = time.monotonic() + DRAIN_SECONDS_MAX
-            for worker in self._workers:
-                with suppress(subprocess.TimeoutExpired):
-                    worker.wait(max(0.0, deadline - time.monotonic()))
-        finally:
-            for worker in self._workers:
-                with worker:  # Closes the pipes and waits.
-                    worker.kill()

@@ -9,7 +9,6 @@ import json
 import os
 import random
 import select
-import signal
 import sys
 import time
 from dataclasses import dataclass
@@ -87,13 +86,13 @@ class LoadGenerator:
             "requests": len(self.latencies),
             "seconds": elapsed,
             "latencies": sorted(round(each) for each in self.latencies),
-            "generator_share": (time.process_time() - cpu) / elapsed,
+            "cpu_seconds": time.process_time() - cpu,
             "refused": self.refused,
         }
 
-    def preload(self) -> int:
-        """Write every key of every route once, so that gets find a value. Returns the number of keys written."""
-        put, key_count = RequestTemplate.put(VALUE_BYTES), 0
+    def preload(self) -> None:
+        """Write every key of every route once, so that gets find a value."""
+        put = RequestTemplate.put(VALUE_BYTES)
         for route in self._config.routes:
             connection = WireConnection(route)
             numbers = key_numbers(route, self._config.keys)
@@ -105,9 +104,7 @@ class LoadGenerator:
                 for _, body in connection.exchange(list(enumerate(bodies))):
                     if not put.is_expected_reply(body, b""):
                         raise SystemExit(f"unexpected reply while loading the keys: {decode(body)}")
-                    key_count += 1
             connection.socket.close()
-        return key_count
 
     def _poll(self) -> None:
         for fd, mask in self._poller.poll(1.0):
@@ -184,13 +181,13 @@ def key_numbers(route: LoadRoute, keys: int) -> list[int]:
 
 
 def main() -> None:
-    """Read the configuration, then do one run per input line. Ignores Ctrl-C, since the parent stops this process."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    """Read the configuration, then do one run per input line."""
     options = json.loads(sys.stdin.readline())
     routes = [LoadRoute(**each) for each in options.pop("routes")]
     generator = LoadGenerator(GeneratorConfig(routes=routes, **options))
-    filled = generator.preload() if options["operation"] == "get" else 0
-    print(json.dumps({"ready": True, "filled": filled}), flush=True)
+    if options["operation"] == "get":
+        generator.preload()
+    print("{}", flush=True)
     for line in sys.stdin:
         print(json.dumps(generator.run(float(line))), flush=True)
 

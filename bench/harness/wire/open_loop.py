@@ -55,15 +55,8 @@ class OpenLoopGenerator:
         """Return the part of a request that depends only on its key."""
         if not self._is_put:
             return self._template.render(b"", b"", key, b"")
-        return b"".join(
-            (
-                self._template.fragments[2],
-                key,
-                self._template.fragments[3],
-                expected_value(key),
-                self._template.fragments[4],
-            )
-        )
+        _, _, before_key, before_value, end = self._template.fragments
+        return b"".join((before_key, key, before_value, expected_value(key), end))
 
     def run(self, seconds: float, deadline: float) -> OpenLoopResult:
         """Offer the load for `seconds`, then wait for the last replies. Raises BenchFailed for a wrong reply."""

@@ -4,12 +4,11 @@ import asyncio
 import time
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from random import Random
 
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, EtcdGatewayCluster
 from argosy.bench.harness.etcd import EtcdCluster, require_etcd
-from argosy.bench.harness.processes import system_busy_seconds
 from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, encode_fields
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
@@ -110,7 +109,6 @@ async def _measure(operation: str, addresses: Sequence[str], params: EtcdApiPara
             stack.enter_context(closing(await connect_grpc(addresses[number % len(addresses)])))
             for number in range(params.connections)
         ]
-        busy = system_busy_seconds()
         meter.start()
         try:
             async with asyncio.timeout(params.seconds + FINISH_SECONDS_MAX), asyncio.TaskGroup() as tasks:
@@ -118,6 +116,4 @@ async def _measure(operation: str, addresses: Sequence[str], params: EtcdApiPara
                     tasks.create_task(send(connection))
         except TimeoutError:
             raise BenchFailed(f"a {operation} got no reply within {FINISH_SECONDS_MAX:.0f} s") from None
-        result = meter.finish()
-        cores = (system_busy_seconds() - busy) / result.seconds
-        return replace(result, other_cores=max(0.0, cores - result.server_cores - result.generator_share))
+        return meter.finish()

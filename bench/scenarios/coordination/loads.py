@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequen
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 
-from argosy.bench.harness.processes import cpu_seconds
+from argosy.bench.harness.processes import CpuMeter
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
 from argosy.bench.scenarios.coordination.sessions import Connect, Session
@@ -29,17 +29,14 @@ class Meter:
     def __init__(self, seconds: float, pids: Sequence[int]) -> None:
         self._seconds, self._pids = seconds, pids
         self._latencies: list[float] = []
-        self._started = self._own_cpu = 0.0
-        self._server_cpu: list[float] = []
 
     def start(self) -> None:
         """Begin the measured time."""
-        self._server_cpu = [cpu_seconds(pid) for pid in self._pids]
-        self._started, self._own_cpu = time.perf_counter(), time.process_time()
+        self._cpu = CpuMeter(self._pids)
 
     def is_running(self) -> bool:
         """Return whether the load should go on. A run has at least one operation."""
-        return time.perf_counter() - self._started < self._seconds or not self._latencies
+        return time.perf_counter() - self._cpu.started < self._seconds or not self._latencies
 
     def record(self, since: float) -> None:
         """Record an operation that began at this reading of `time.perf_counter`."""
@@ -47,9 +44,7 @@ class Meter:
 
     def finish(self, count: int = 0) -> RunResult:
         """End the measured time. `count` replaces the number of recorded operations."""
-        seconds, count = time.perf_counter() - self._started, count or len(self._latencies)
-        cpu = [(cpu_seconds(pid) - old) * 1e6 / count for pid, old in zip(self._pids, self._server_cpu, strict=True)]
-        return RunResult(count, seconds, sorted(self._latencies), cpu, (time.process_time() - self._own_cpu) / seconds)
+        return self._cpu.usage().as_run(count or len(self._latencies), self._latencies)
 
 
 Load = Callable[[Connect, bytes, Meter], Coroutine[Any, Any, RunResult]]
@@ -169,10 +164,10 @@ async def idle_cores(connect: Connect, leases: int, watches: int, seconds: float
             session.hold_leases(len(range(number, leases, CONNECTIONS))) for number, session in enumerate(sessions)
         )
         await asyncio.sleep(seconds / 4)  # The servers finish writing the grants.
-        before, started = [cpu_seconds(pid) for pid in pids], time.monotonic()
+        meter = CpuMeter(pids)
         await asyncio.sleep(seconds)
-        elapsed = time.monotonic() - started
-        cores = [round((cpu_seconds(pid) - old) / elapsed, 3) for pid, old in zip(pids, before, strict=True)]
+        usage = meter.usage()
+        cores = [round(each / usage.seconds, 3) for each in usage.servers]
         for session in sessions:
             session.check_leases()
         for receiver in receivers:

@@ -9,12 +9,11 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-from statistics import median
 
 import argosy
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
-from argosy.bench.results.statistics import ResultRow
+from argosy.bench.results.statistics import ResultRow, outage_row
 from argosy.node.base.child_process import child_environment
 
 WRITES = 200  # The owner has not flushed these when it is killed, so the takeover replays them.
@@ -49,15 +48,4 @@ def run(trials: int, progress: ProgressFn) -> list[ResultRow]:
         for number in range(trials):
             progress(f"takeover: trial {number + 1} of {trials}")
             durations.append(run_trial(Path(directory), number))
-    return [
-        {
-            "peer": "argosy",
-            "operation": "takeover",
-            "shape": {"processes": 2},
-            "trials": trials,
-            "seconds_median": round(median(durations), 2),
-            "seconds_min": round(min(durations), 2),
-            "seconds_max": round(max(durations), 2),
-            "runs": {"seconds": [round(each, 3) for each in durations]},
-        }
-    ]
+    return [outage_row("takeover", {"processes": 2}, durations)]

@@ -14,7 +14,8 @@ from typing import Any
 import trio
 
 from argosy.bench.harness.cluster import ProcessCluster
-from argosy.bench.harness.runner import connect_client, finish, prepare
+from argosy.bench.harness.runner import connect_client, loaded
+from argosy.ranges.base.keys import MIN_KEY
 from argosy.testing.workloads import WORKLOADS, Workload
 
 SPLITS = 3  # Splits, spread evenly over the workload's keys.
@@ -67,10 +68,9 @@ def run(params: CheckParams) -> dict[str, Any]:
         step = max(1, len(workload.keys) // (SPLITS + 1))
         cluster.split_at(workload.keys[step::step][:SPLITS], key_space=workload.keyspace)
         cluster.wait_healthy(params.nodes)
-        prepare(cluster, workload)
-        steps, seconds = trio.run(_run_clients, cluster, workload, params)
-        cluster.wait_healthy(params.nodes)
-        finish(cluster, workload)
+        with loaded(cluster, workload):
+            steps, seconds = trio.run(_run_clients, cluster, workload, params)
+            cluster.wait_healthy(params.nodes)
     started = time.process_time()
     workload.check()
     return {
@@ -97,8 +97,7 @@ async def _run_clients(cluster: ProcessCluster, workload: Workload, params: Chec
 
 def _kill_and_restart(cluster: ProcessCluster) -> list[tuple[float, Callable[[], None]]]:
     """Return the scheduled actions that kill and later restart the node with the most leaders."""
-    leaders = [status.leader for status in cluster.ranges()]
-    slot = cluster.slot_of(max(leaders, key=leaders.count))
+    slot = cluster.slot_of(cluster.busiest_leader(MIN_KEY))
     return [(KILL_AT_FRACTION, lambda: cluster.kill(slot)), (RESTART_AT_FRACTION, lambda: cluster.restart(slot))]
 
 

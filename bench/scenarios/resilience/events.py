@@ -6,7 +6,6 @@ time, both per event and into a timeline.
 
 import random
 import time
-from collections import Counter
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -155,7 +154,7 @@ class EventScenario:
     def _kill(self) -> None:
         """Kill the node that leads the most user ranges, and wait until all of them have new leaders."""
         cluster = self._cluster
-        leader, _ = Counter(filter(None, cluster.leaders())).most_common(1)[0]
+        leader = cluster.busiest_leader()
         cluster.kill(cluster.slot_of(leader))
         wait_for(
             "new leaders", lambda: leader not in (leaders := cluster.leaders()) and all(leaders), EVENT_SECONDS_MAX
@@ -180,11 +179,10 @@ def run(params: EventsParams, progress: ProgressFn) -> list[ResultRow]:
     with ProcessCluster() as cluster:
         progress(f"events: starting {NODES} nodes with {params.ranges} ranges")
         cluster.start_settled(NODES, split_keys(params.ranges), CLUSTER_SETTINGS)
-        runner.prepare(cluster, workload)
         scenario = EventScenario(cluster, params, progress)
-        samples = runner.run_paced(cluster, workload, CONNECTIONS, params.per_second, scenario.run)
-        progress("events: reading back all records")
-        runner.finish(cluster, workload)
+        with runner.loaded(cluster, workload):
+            samples = runner.run_paced(cluster, workload, CONNECTIONS, params.per_second, scenario.run)
+            progress("events: reading back all records")
     workload.check()
     return _result_rows(params, samples, scenario.events, workload.failed)
 

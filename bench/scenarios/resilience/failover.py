@@ -4,32 +4,19 @@ A trial writes once, kills the leader with SIGKILL, and retries another write un
 """
 
 import time
-from statistics import median
 
 import argosy
-from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow
-from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.admin import ListRanges
+from argosy.bench.results.statistics import ResultRow, outage_row
 
 NODES = 3
 SETTLE_SECONDS = 1.0  # The pause between trials, in which support and leases are established again.
 
 
-def leader_slot(cluster: ProcessCluster) -> int:
-    """Return the slot of the process that leads the user range."""
-
-    def find_slot() -> int:
-        leader = cluster.request(ListRanges(USER_SPACE, 1)).ranges[0].leader
-        return cluster.slot_of(leader) if leader else 0
-
-    return wait_for("a known leader", find_slot)
-
-
 def run_trial(cluster: ProcessCluster, db: argosy.Database, number: int) -> float:
     """Kill the leader, return the seconds until a write succeeds, and restart the node."""
-    slot = leader_slot(cluster)
+    slot = cluster.slot_of(cluster.busiest_leader())
     db.put(b"before", b"%d" % number)
     cluster.kill(slot)
     killed = time.monotonic()
@@ -56,15 +43,4 @@ def run(trials: int, progress: ProgressFn) -> list[ResultRow]:
             for number in range(trials):
                 progress(f"failover: trial {number + 1} of {trials}")
                 durations.append(run_trial(cluster, db, number))
-    return [
-        {
-            "peer": "argosy",
-            "operation": "failover",
-            "shape": {"nodes": NODES},
-            "trials": trials,
-            "seconds_median": round(median(durations), 2),
-            "seconds_min": round(min(durations), 2),
-            "seconds_max": round(max(durations), 2),
-            "runs": {"seconds": [round(each, 3) for each in durations]},
-        }
-    ]
+    return [outage_row("failover", {"nodes": NODES}, durations)]

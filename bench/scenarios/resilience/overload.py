@@ -36,11 +36,11 @@ def run(nodes: int, operation: str, seconds: float, runs: int, progress: Progres
     with ProcessCluster() as cluster:
         progress(f"starting {nodes} nodes")
         kv.start_cluster(cluster, params)
-        with kv.GeneratorProcess(cluster, params) as closed_loop:
-            closed_loop.run(kv.WARMUP_SECONDS)
+        with kv.closed_loop(cluster, params) as measure:
+            measure(kv.WARMUP_SECONDS)
             for number in range(1, runs + 1):
                 progress(f"overload: round {number} of {runs}, measuring the sustainable load")
-                closed_loop_rate = kv.measure_run(cluster, closed_loop, seconds).per_second
+                closed_loop_rate = measure(seconds).per_second
                 sustainable = max(
                     closed_loop_rate, len(_offer_load(cluster, params, 2 * closed_loop_rate).latencies) / seconds
                 )

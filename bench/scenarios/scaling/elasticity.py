@@ -4,15 +4,15 @@ import os
 import time
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from statistics import mean
 
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.harness.cpu_cap.cap import CpuCap, default_share
-from argosy.bench.harness.steady.load import SteadyLoad
+from argosy.bench.harness.steady.load import SteadyLoad, steady_load
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow, percentile
+from argosy.bench.results.statistics import ResultRow, percentile, shape_of
 from argosy.bench.scenarios.scaling.measurement import MACHINE_FRACTION
 from argosy.bench.workloads.spread import KeyLayout
 from argosy.ranges.base.keys import USER_SPACE
@@ -42,10 +42,9 @@ def run(params: ElasticityParams, progress: ProgressFn) -> list[ResultRow]:
     with ProcessCluster() as cluster:
         cluster.start_settled(params.nodes, layout.split_keys())
         spec = LoadSpec("library", "put", cluster.address(), params.inflight, params.ranges, seed=params.seed)
-        with SteadyLoad(spec) as load, CpuCap(share, cluster.processes) as cap:
+        with steady_load(spec) as load, CpuCap(share, cluster.processes) as cap:
             timeline = _record(cluster, load, cap, params, progress)
-    shape = {name: value for name, value in asdict(params).items() if name not in ("calm", "seconds", "seed")}
-    row = {"peer": "argosy", "operation": "elasticity", "shape": shape | {"share": share}}
+    row = {"peer": "argosy", "operation": "elasticity", "shape": shape_of(params, "calm") | {"share": share}}
     return [row | summarize(timeline, params.calm) | {"timeline": timeline}]
 
 

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 import argosy
 from argosy.bench.harness.admin import ExistingCluster
 from argosy.bench.harness.cluster import SETTLE_POLL_SECONDS, SETTLE_SECONDS_MAX, STABLE_SECONDS
-from argosy.bench.harness.steady.load import SteadyLoad
+from argosy.bench.harness.steady.load import steady_load
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
@@ -55,7 +55,7 @@ def _measure(
     spec = LoadSpec(
         "library", workload, cluster.address(), inflight, layout.ranges, layout.prefix, cluster.tls_dir, params.seed
     )
-    with SteadyLoad(spec, params.processes) as load:
+    with steady_load(spec, params.processes) as load:
         samples = sample_runs(load, params, f"scaling: {workload}", progress)
     verify_rows(cluster, workload, layout)
     leaders = Counter(leader for leader, _ in _placements(cluster, layout))

@@ -4,14 +4,14 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.harness.cpu_cap.cap import CpuCap, default_share
-from argosy.bench.harness.steady.load import LoadSample, SteadyLoad
+from argosy.bench.harness.steady.load import LoadSample, SteadyLoad, steady_load
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow
+from argosy.bench.results.statistics import ResultRow, shape_of
 from argosy.bench.scenarios.scaling.measurement import load_rows, result_row
 from argosy.bench.scenarios.scaling.placement import spread_evenly
 from argosy.bench.workloads.spread import KeyLayout
@@ -51,8 +51,7 @@ def run(params: SkewParams, progress: ProgressFn) -> list[ResultRow]:
         with _capped_load(cluster, params, layout, share) as (spec, load):
             timeline = _record(cluster, load, params.settle, progress)
             balanced = _summary(cluster, spec, share, load.sample(params.seconds))
-    shape = {name: value for name, value in asdict(params).items() if name not in ("seconds", "seed")}
-    row: ResultRow = {"peer": "argosy", "operation": "skew", "shape": shape | {"share": share}}
+    row: ResultRow = {"peer": "argosy", "operation": "skew", "shape": shape_of(params) | {"share": share}}
     row["balanced_to_by_hand"] = round(balanced["per_second"] / by_hand["per_second"], 2)
     row["per_second_at_start"] = timeline[0]["per_second"]
     row |= balanced | {f"{name}_by_hand": value for name, value in by_hand.items()}
@@ -66,7 +65,7 @@ def _capped_load(
     """Write the workload's rows, and then run it on nodes that each get `share` of a core."""
     load_rows(cluster, params.workload, layout)
     spec = LoadSpec("library", params.workload, cluster.address(), params.inflight, layout.ranges, seed=params.seed)
-    with SteadyLoad(spec, 1, [each.pid for each in cluster.processes]) as load, CpuCap(share, cluster.processes):
+    with steady_load(spec, 1, cluster.pids) as load, CpuCap(share, cluster.processes):
         yield spec, load
 
 

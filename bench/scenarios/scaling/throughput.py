@@ -13,7 +13,7 @@ from random import Random
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
 from argosy.bench.harness.cpu_cap.cap import CpuCap, default_share
-from argosy.bench.harness.steady.load import SteadyLoad
+from argosy.bench.harness.steady.load import steady_load
 from argosy.bench.harness.steady.sources import LoadSpec, etcd_put
 from argosy.bench.harness.wire.grpc_client import connect_grpc
 from argosy.bench.results.console import ProgressFn
@@ -82,7 +82,7 @@ def _measure_capped(
 ) -> ResultRow:
     pids = [process.pid for process in cluster.processes]
     label = f"scaling: {spec.workload} on {len(pids)} {'etcd members' if spec.client == 'etcd' else 'nodes'}"
-    with SteadyLoad(spec, params.processes, pids) as load, CpuCap(params.share, cluster.processes):
+    with steady_load(spec, params.processes, pids) as load, CpuCap(params.share, cluster.processes):
         samples = sample_runs(load, params, label, progress)
     return result_row(spec, len(pids), params.share, samples)
 

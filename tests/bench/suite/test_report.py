@@ -283,7 +283,8 @@ def test_missing_matplotlib_fails_before_any_measurement(monkeypatch, tmp_path, 
 
 
 def test_help_lists_suite_first_and_truncates_nothing():
-    lines = CliRunner().invoke(main, ["--help"]).output.partition("Commands:\n")[2].splitlines()
+    families = CliRunner().invoke(main, ["--help"]).output.partition("Suite and results:\n")[2]
+    lines = [line for line in families.splitlines() if line.startswith(" ")]
     assert lines[0].split()[0] == "suite"
     assert len(lines) == len(main.commands)
     assert not [line for line in lines if line.endswith("...")]

@@ -1,5 +1,6 @@
 """The optimizer's entry point, which applies the rewrite rules in a fixed order."""
 
+from functools import partial
 from typing import Any
 
 from argosy.sql.optimizer.column_pruning import prune_columns
@@ -32,10 +33,19 @@ PHYSICAL_RULES: tuple[Rule, ...] = (
 )
 
 
+def rules(table_rows: TableRows) -> tuple[Rule, ...]:
+    """Return all rules in the order in which they are applied."""
+    return (
+        *LOGICAL_RULES,
+        partial(order_joins, table_rows=table_rows),
+        *PHYSICAL_RULES,
+        partial(materialize_scans, table_rows=table_rows),  # After all rules that expect a scan in its original place.
+        prune_columns,  # Last, because conditions that became spans do not need their columns.
+    )
+
+
 def optimize(root: Any, table_rows: TableRows) -> Any:
     """Apply all rules to a plan."""
-    for rule in (*LOGICAL_RULES, lambda node: order_joins(node, table_rows), *PHYSICAL_RULES):
+    for rule in rules(table_rows):
         root = rule(root)
-    # Materialization follows all rules that expect a scan in its original position. Pruning is last, because conditions
-    # that became spans do not need their columns.
-    return prune_columns(materialize_scans(root, table_rows))
+    return root

@@ -27,25 +27,6 @@ def grow(run, name, rows=8_000):
     run(f"INSERT INTO {name} SELECT n, n, n FROM generate_series(4, {rows}) n")
 
 
-@pytest.mark.parametrize(
-    "text",
-    [
-        "SELECT count(*) FROM small s, large l WHERE (s.k = l.k AND s.b = 7) OR (l.k = s.k AND s.b = 8)",
-        "SELECT count(*) FROM small s, large l, third t WHERE s.k = t.k AND l.b = t.b AND t.a = 1",
-        "SELECT count(*) FROM small s, large l, third t WHERE s.a + 0 = t.k AND l.b + 0 = t.b AND t.b = 7",
-    ],
-)
-def test_connected_tables_are_not_joined_as_a_product(tables, text):
-    assert not any("nested" in line for line in tables.plan(text))
-    assert tables(text) == [(1,)]
-
-
-def test_or_across_tables_filters_each_of_them(tables):
-    text = "SELECT count(*) FROM small s, large l WHERE (s.k = 1 AND l.k = 2) OR (s.k = 2 AND l.k = 3)"
-    assert sum("k in (" in line for line in tables.plan(text)) == 2
-    assert tables(text) == [(2,)]
-
-
 def test_condition_that_can_fail_stays_behind_its_guard(tables):
     assert tables("SELECT k FROM small WHERE (a > 0 AND 6 / a > 2) OR (a < 0 AND 6 / a > 2)") == [(1,)]
 

@@ -1,7 +1,7 @@
 """The command `argosy check`, which looks for corruption in a running cluster or in a stopped node's files."""
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -30,7 +30,7 @@ from argosy.node.storage.state.format import TREES, decode_replica_states
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.controller.consistency_check import GroupCheckResult, check_group
-from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes
 from argosy.ranges.placement.recovery.quarantine import affected_groups, stored_ranges
 from argosy.ranges.routing.router import Router
 from argosy.runtime import remote
@@ -147,12 +147,7 @@ def check_cluster(session: AdminSession) -> CheckReport:
         for done, (group_id, descriptor) in enumerate(groups.items()):
             progress(done, len(groups))
             nodes = router.range_cache.pd_nodes if descriptor is None else [each.node for each in descriptor.replicas]
-            quarantined = [node for node in nodes if (group_id, node) in status.quarantined]
-            silent = [node for node in nodes if node in status.suspect_nodes and node not in quarantined]
-            reachable = [node for node in nodes if node not in quarantined and node not in silent]
-            findings = driver.run(check_group(group_id, reachable, _leader_sender(router, descriptor)))
-            findings.corrupt.update(dict.fromkeys(quarantined, "its replica is corrupt and has been quarantined"))
-            findings.unchecked.update(dict.fromkeys(silent, "the node is not running, or cannot be reached"))
+            findings = driver.run(_check_replicas(group_id, nodes, status, _leader_sender(router, descriptor)))
             _add_findings(report, group_id, descriptor, findings)
     if report.damaged:
         report.advice = (
@@ -165,6 +160,18 @@ def check_cluster(session: AdminSession) -> CheckReport:
             "Run the check again when `argosy status` reports a healthy cluster with no range being changed."
         )
     return report
+
+
+def _check_replicas(
+    group_id: int, nodes: Sequence[int], status: ClusterStatusResponse, send: Callable[[Any], Coro[Any]]
+) -> Coro[GroupCheckResult]:
+    """Check the replicas that can answer, and add a finding for each of the others."""
+    quarantined = [node for node in nodes if (group_id, node) in status.quarantined]
+    silent = [node for node in nodes if node in status.suspect_nodes and node not in quarantined]
+    findings = yield from check_group(group_id, [node for node in nodes if node not in quarantined + silent], send)
+    findings.corrupt.update(dict.fromkeys(quarantined, "its replica is corrupt and has been quarantined"))
+    findings.unchecked.update(dict.fromkeys(silent, "the node is not running, or cannot be reached"))
+    return findings
 
 
 def _leader_sender(router: Router, descriptor: RangeDescriptor | None) -> Callable[[Any], Coro[Any]]:

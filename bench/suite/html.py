@@ -154,15 +154,16 @@ def _render_section(section: Section, rows: Sequence[ResultRow], image: bytes | 
     limits = sorted({row["limit"] for row in section_rows if "limit" in row})
     pieces += [_paragraph(f"Bottleneck “{each}”: {(BOTTLENECKS | LIMITS)[each]}.") for each in limits]
     if section_rows:
-        columns = {
-            name: head
-            for name, head in section.columns.items()
-            if any(name in flatten_row(row) for row in section_rows)
-        }
-        lines = [flatten_row(row) for row in section_rows]
-        table = [[line.get(name, "") for name in columns] for line in lines if any(name in line for name in columns)]
-        pieces.append(_table(tuple(columns.values()), table))
+        pieces.append(_results_table(section, section_rows))
     return "\n".join(pieces)
+
+
+def _results_table(section: Section, rows: Sequence[ResultRow]) -> str:
+    """Render the section's columns that some row has, and the rows that have one of them."""
+    lines = [flatten_row(row) for row in rows]
+    columns = {name: head for name, head in section.columns.items() if any(name in line for line in lines)}
+    cells = [[line.get(name, "") for name in columns] for line in lines if columns.keys() & line.keys()]
+    return _table(tuple(columns.values()), cells)
 
 
 def _paragraph(text: str) -> str:

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
+_Span = tuple[bytes, bytes]
 Row = tuple[bytes, bytes]
 # The version of a transaction's own write, whose real version is the commit timestamp. No stored version equals it.
 UNCOMMITTED_VERSION: Final = -1
@@ -312,7 +313,7 @@ class KvTransaction:
         first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
         if first >= last:
             return ScanPage([], None)
-        scan_first, scan_last, backwards, versioned = first, last, bool(reverse), versions is not None
+        backwards, versioned = bool(reverse), versions is not None
         ahead = state.scans.pop((first, last, backwards, versioned), None) if state.scans else None
         reply = None if ahead is None else (yield from ahead.take(last if backwards else first))
         if reply is None:
@@ -320,27 +321,33 @@ class KvTransaction:
             make_query = partial(_scan_query, first, last, max_rows, backwards, versioned)
             reply = yield from state.query(key_before(last) if backwards else first, make_query)
         if versions is not None:
-            for (key, _), version in zip(reply.response.rows, reply.versions, strict=True):
-                if key not in state.writes:
-                    versions[key[1:]] = version
+            versions.update(self._stored_versions(reply.response.rows, reply.versions))
             reply = reply.response
-        resume_key = reply.resume_key
-        if resume_key is not None:
-            first, last = (resume_key, last) if backwards else (first, resume_key)
-        rows = self._overlay_writes(reply.rows, first, last, backwards, wanted or TRANSACTION_KEYS_MAX)
-        state.masked_rows = len(reply.rows) if len(rows) < min(wanted or 0, len(reply.rows)) else 0
-        if wanted is not None and len(rows) > wanted:
-            del rows[wanted:]
-            resume_key = rows[-1][0] + (b"" if backwards else b"\x00")
-            first, last = (resume_key, last) if backwards else (first, resume_key)
+        rows, resume_key = self._visible_rows(reply.rows, reply.resume_key, (first, last), backwards, wanted)
+        covered, rest = _split_span((first, last), resume_key, backwards)
         if tracked:
-            state.record_span(first, last, len(reply.rows))
+            state.record_span(covered[0], covered[1], len(reply.rows))
         rows_left = None if wanted is None else wanted - len(rows)
-        if resume_key is not None and (rows_left is None or rows_left >= SCAN_ROWS_MAX):
-            rest = (scan_first, resume_key) if backwards else (resume_key, scan_last)
-            if rest[0] < rest[1]:
-                yield from state.continue_scan(ahead, (rest[0], rest[1], backwards, versioned), rows_left)
+        if rest[0] < rest[1] and (rows_left is None or rows_left >= SCAN_ROWS_MAX):
+            yield from state.continue_scan(ahead, (rest[0], rest[1], backwards, versioned), rows_left)
         return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
+
+    def _stored_versions(self, rows: Sequence[Row], versions: Sequence[int]) -> dict[bytes, int]:
+        """Return the version of each scanned key that is not in the write buffer."""
+        writes = self._state.writes
+        return {key[1:]: version for (key, _), version in zip(rows, versions, strict=True) if key not in writes}
+
+    def _visible_rows(
+        self, scanned: Sequence[Row], resume_key: bytes | None, span: _Span, reverse: bool, limit: int | None
+    ) -> tuple[list[Row], bytes | None]:
+        """Apply the buffered writes and the limit to a page of `span`. Returns its rows and its new resume key."""
+        first, last = _split_span(span, resume_key, reverse)[0]
+        rows = self._overlay_writes(scanned, first, last, reverse, limit or TRANSACTION_KEYS_MAX)
+        self._state.masked_rows = len(scanned) if len(rows) < min(limit or 0, len(scanned)) else 0
+        if limit is not None and len(rows) > limit:
+            del rows[limit:]
+            resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
+        return rows, resume_key
 
     def peek_page(self, start: bytes, end: bytes, limit: int, reverse: bool) -> Coro[ScanPage]:
         """Fetch one page like `scan_page`, but leave it out of the read set. No result or write may depend on it."""
@@ -473,6 +480,14 @@ def _check_limit(limit: SupportsIndex) -> int:
     if rows < 1:
         raise BadInput(f"the scan limit must be at least 1, not {rows}")
     return rows
+
+
+def _split_span(span: _Span, resume_key: bytes | None, reverse: bool) -> tuple[_Span, _Span]:
+    """Return the part of a span that a page covers, and the rest, which is empty if there is no resume key."""
+    if resume_key is None:
+        return span, (b"", b"")
+    below, above = (span[0], resume_key), (resume_key, span[1])
+    return (above, below) if reverse else (below, above)
 
 
 def _scan_query(first: bytes, last: bytes, max_rows: int, reverse: bool, versioned: bool, read_ts: int) -> Any:

@@ -302,6 +302,13 @@ class TxnState:
             router.record_failure(descriptor, node, reply)
             if not follow_range_change and type(reply) is EpochNotMatch:
                 return None
+        return (yield from self._routed_query(key, make_query, follow_range_change, optional))
+
+    def _routed_query(
+        self, key: bytes, make_query: Callable[[int], Any], follow_range_change: bool, optional: bool
+    ) -> Coro[Any]:
+        """Send a query through the router, until it is answered at the transaction's timestamp."""
+        router = self._router
         deadline = router.now() + self.timeout
         while True:
             read_ts = self.start_ts

@@ -17,6 +17,7 @@ from argosy.gateway.postgres.framing import Message, MessageQueue
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.encodings import UTF8, decode_text, find_encoding
+from argosy.sql.expression.compiler import Rows
 from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession
@@ -350,7 +351,7 @@ class Backend:
         if portal.is_empty:
             self._output += out.EMPTY_QUERY
             return
-        session, count, copy_output = self._session, 0, None
+        session = self._session
         # A write must not commit by itself if its result may turn out to have no form in the client's encoding.
         may_fail_later = self._formats.encoding.codec != UTF8.codec and portal.command in _DATA_COMMANDS
         rows = yield from session.execute(portal, limit, is_last and not may_fail_later)
@@ -358,14 +359,28 @@ class Backend:
             row_format = self._row_format(portal)
             encode = row_format.encode if row_format else bytes
             self._output += row_format.description if row_format and is_simple else b""
+            count = yield from self._send_rows(portal, rows, encode, limit, is_last)
         elif isinstance(copy, CopyIn):
             self._output += out.copy_response(b"G", copy.binary, copy.column_count)
             self._copy, self._must_flush = portal, True
             return
         else:
             copy_output = CopyOutput(copy)
-            encode, limit = copy_output.encode, 0
             self._output += copy_output.start()
+            count = yield from self._send_rows(portal, rows, copy_output.encode, 0, is_last)
+            self._output += copy_output.end()
+        if not portal.done:
+            self._output += out.PORTAL_SUSPENDED
+            return
+        if is_simple and is_last and session.needs_sync:  # A client takes the last tag to mean that all is committed.
+            yield from session.sync()
+        self._write_complete(portal, count)
+
+    def _send_rows(
+        self, portal: Portal, rows: Rows, encode: Callable[[Any], bytes], limit: int, is_last: bool
+    ) -> Coro[int]:
+        """Send `rows` and the portal's further rows up to `limit`, and return their number."""
+        count = 0
         while True:
             for row in rows:
                 self._output += encode(row)
@@ -374,16 +389,8 @@ class Backend:
                     yield Sleep(0.0)
             count += len(rows)
             if portal.done or (limit and count >= limit):
-                break
-            rows = yield from session.execute(portal, limit and limit - count, is_last)
-        if copy_output is not None:
-            self._output += copy_output.end()
-        if not portal.done:
-            self._output += out.PORTAL_SUSPENDED
-            return
-        if is_simple and is_last and session.needs_sync:  # A client takes the last tag to mean that all is committed.
-            yield from session.sync()
-        self._write_complete(portal, count)
+                return count
+            rows = yield from self._session.execute(portal, limit and limit - count, is_last)
 
     def _write_complete(self, portal: Portal, count: int) -> None:
         if self._session.notices:

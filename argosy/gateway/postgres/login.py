@@ -64,14 +64,7 @@ class Login:
         version, body = await self._negotiate_encryption()
         if version == frontend.CANCEL_REQUEST:
             return CancelRequest(body)
-        if version >> 16 != 3:
-            message = f"unsupported frontend protocol {version >> 16}.{version & 0xFFFF}: server supports 3.0"
-            raise SqlError("0A000", message)
-        options = frontend.read_startup(body)
-        extensions = [name for name in options if name.startswith("_pq_.")]
-        if extensions or version != frontend.PROTOCOL_3_0:
-            self._channel.write(out.negotiate_protocol_version(extensions))
-        options = {name: value for name, value in options.items() if not name.startswith("_pq_.")}
+        options = self._startup_options(version, body)
         name = options.pop("user", "")[:NAME_CHARS_MAX]
         database = options.pop("database", "")[:NAME_CHARS_MAX] or name
         if not name:
@@ -84,6 +77,17 @@ class Login:
         rules = await self._rules()
         user = await self._authenticate(name, rules) if rules.enabled or self._is_public else None
         return Client(name, user, database, options, self._unread)
+
+    def _startup_options(self, version: int, body: bytes) -> dict[str, str]:
+        """Return the options of a startup packet, and decline a newer minor version and all protocol extensions."""
+        if version >> 16 != 3:
+            message = f"unsupported frontend protocol {version >> 16}.{version & 0xFFFF}: server supports 3.0"
+            raise SqlError("0A000", message)
+        options = frontend.read_startup(body)
+        extensions = [name for name in options if name.startswith("_pq_.")]
+        if extensions or version != frontend.PROTOCOL_3_0:
+            self._channel.write(out.negotiate_protocol_version(extensions))
+        return {name: value for name, value in options.items() if not name.startswith("_pq_.")}
 
     async def _negotiate_encryption(self) -> tuple[int, bytes]:
         """Return the code and the body of the first packet that does not ask for encryption."""

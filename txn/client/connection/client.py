@@ -166,20 +166,7 @@ class Client:
             else:
                 assert kind is Disconnected, f"unexpected event for a client: {event!r}"
                 self._on_disconnected(event)
-        if now >= self._detector.wake_at:
-            effects.sends += [(conn_id, HEARTBEAT, missed) for conn_id, missed in self._detector.tick(now)]
-        if self._dial_slow_at:
-            self._bypass_slow_dials(now)
-        if self._windows.backlogged:
-            # Flush before the timeouts fire, so that a queued request is not mistaken for an unanswered one.
-            self._windows.flush()
-        if coroutines.wake_at <= now:
-            coroutines.step(now)
-            if self._windows.backlogged:
-                self._windows.flush()
-        if self._starting and now >= self._pd_refresh_at:
-            self._pd_refresh_at = now + PD_REFRESH_SECONDS
-            self._starting.append((self.router.refresh_pd_nodes(), None))
+        self._run_timers(now, effects)
         while self._starting or self._unsent or self._timestamp_waiters:
             starting, self._starting = self._starting, []
             for coroutine, done in starting:
@@ -190,16 +177,36 @@ class Client:
             if self._timestamp_waiters:
                 self._flush_timestamp_requests()
         if self._outgoing:
-            for conn_id, rows in self._outgoing.items():
-                if len(rows) == 1:
-                    effects.sends.append((conn_id, REQUESTS, tuple(rows)))
-                else:
-                    _add_frames(effects, conn_id, rows)
-                self._detector.watch(conn_id, now)
-            self._outgoing = {}
+            self._send_outgoing(now, effects)
         if self._awaiting_connection:
             self._dial(now, effects)
         return effects
+
+    def _run_timers(self, now: float, effects: Effects) -> None:
+        """Send the heartbeats and the queued requests that are due, and wake the coroutines whose time has come."""
+        if now >= self._detector.wake_at:
+            effects.sends += [(conn_id, HEARTBEAT, missed) for conn_id, missed in self._detector.tick(now)]
+        if self._dial_slow_at:
+            self._bypass_slow_dials(now)
+        if self._windows.backlogged:
+            # Flush before the timeouts fire, so that a queued request is not mistaken for an unanswered one.
+            self._windows.flush()
+        if self.coroutines.wake_at <= now:
+            self.coroutines.step(now)
+            if self._windows.backlogged:
+                self._windows.flush()
+        if self._starting and now >= self._pd_refresh_at:
+            self._pd_refresh_at = now + PD_REFRESH_SECONDS
+            self._starting.append((self.router.refresh_pd_nodes(), None))
+
+    def _send_outgoing(self, now: float, effects: Effects) -> None:
+        for conn_id, rows in self._outgoing.items():
+            if len(rows) == 1:
+                effects.sends.append((conn_id, REQUESTS, tuple(rows)))
+            else:
+                _add_frames(effects, conn_id, rows)
+            self._detector.watch(conn_id, now)
+        self._outgoing = {}
 
     def _on_frame(self, frame: Frame, effects: Effects) -> None:
         conn_id, kind, payload = frame.conn_id, frame.kind, frame.payload

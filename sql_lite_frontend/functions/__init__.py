@@ -1,7 +1,9 @@
 """The built-in SQL functions.
 
-signature.py      the signature of a scalar function
-scalar.py         the basic scalar functions, and the table of all of them
+registry.py       the entry that describes a function, and its overloads
+builtin.py        the list of the entries of Argosy's dialect
+limits.py         the limit on the size of a result
+scalar.py         the basic scalar functions
 library/          further scalar functions and operators, by topic
 postgres/         the functions, operators and casts of PostgreSQL's dialect
 arrays/           the functions on arrays, and those that return rows

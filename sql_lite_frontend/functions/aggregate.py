@@ -21,7 +21,7 @@ from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_r
 from argosy.sql.functions.accumulators import ArrayCollector, Collector, ordered
 from argosy.sql.functions.accumulators import Count as Count
 from argosy.sql.functions.library.json_values import STYLES, assemble
-from argosy.sql.functions.signature import check_length, check_text_length
+from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS, Regression, median
 
 

@@ -10,7 +10,7 @@ from datetime import UTC, tzinfo
 from typing import Any
 from uuid import UUID
 
-from argosy.sql.functions.signature import check_length
+from argosy.sql.functions.limits import check_length
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
 from argosy.sql.functions import scalar
 from argosy.sql.functions.arithmetic import decimal_remainder
-from argosy.sql.functions.signature import Signature
+from argosy.sql.functions.registry import in_argosy
 
 # The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
 EXACT_CONTEXT = Context(
@@ -84,40 +84,34 @@ ARITHMETIC = {
 }
 
 
-def _real_function(name: str, *arguments: Decimal) -> Decimal:
+def _real_function(compute: Callable[..., float], *arguments: Decimal) -> Decimal:
     """Compute a function with floats, which also raises its errors for arguments outside of its domain."""
-    (signature,) = scalar.FUNCTIONS[name]
-    return from_number(signature.compute(*map(to_real, arguments)))
+    return from_number(compute(*map(to_real, arguments)))
 
 
 def _power(base: Decimal, exponent: Decimal) -> Decimal:
     """Raise to a power: in decimal for a whole exponent, and with the precision of REAL for any other."""
     if base and exponent == exponent.to_integral_value():
         return _decimal_power(base, exponent)
-    return _real_function("power", base, exponent)
+    return _real_function(scalar.power, base, exponent)
 
 
 _decimal_power = _checked_operator(EXACT_CONTEXT.power)
 
 
 def _sqrt(value: Decimal) -> Decimal:
-    return EXACT_CONTEXT.sqrt(value) if value > 0 else _real_function("sqrt", value)
+    return EXACT_CONTEXT.sqrt(value) if value > 0 else _real_function(scalar.sqrt, value)
 
 
-_EXACT = Type.EXACT_REAL
-FUNCTIONS: dict[str, list[Signature]] = {
-    "abs": [Signature((_EXACT,), _EXACT, Decimal.copy_abs)],
-    "sign": [Signature((_EXACT,), Type.INTEGER, scalar.sign)],
-    "round": [Signature((_EXACT, *places), _EXACT, scalar.round_half_away) for places in ((), (Type.INTEGER,))],
-    "sqrt": [Signature((_EXACT,), _EXACT, _sqrt)],
-    **{name: [Signature((_EXACT, _EXACT), _EXACT, _power)] for name in ("power", "pow")},
-    **{
-        name: [Signature((_EXACT,), _EXACT, partial(Decimal.to_integral_value, rounding=rounding))]
-        for name, rounding in (
-            ("floor", ROUND_FLOOR),
-            ("ceil", ROUND_CEILING),
-            ("ceiling", ROUND_CEILING),
-            ("trunc", ROUND_DOWN),
-        )
-    },
-}
+_ROUNDINGS = {"floor": ROUND_FLOOR, "ceil ceiling": ROUND_CEILING, "trunc": ROUND_DOWN}
+FUNCTIONS = (
+    in_argosy("abs", "exact", "exact", Decimal.copy_abs, pushdown=True),
+    in_argosy("sign", "exact", "int8", scalar.sign, pushdown=True),
+    in_argosy("round", "exact int8?", "exact", scalar.round_half_away, pushdown=True),
+    in_argosy("sqrt", "exact", "exact", _sqrt, pushdown=True),
+    in_argosy("power pow", "exact exact", "exact", _power),
+    *(
+        in_argosy(names, "exact", "exact", partial(Decimal.to_integral_value, rounding=rounding), pushdown=True)
+        for names, rounding in _ROUNDINGS.items()
+    ),
+)

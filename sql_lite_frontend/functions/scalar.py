@@ -1,18 +1,17 @@
-"""Scalar functions: their signatures and the most basic implementations.
+"""The most basic scalar functions.
 
 All functions here are strict: they return NULL if any argument is NULL. COALESCE, NULLIF and the other non-strict
 functions are special forms in sql_lite_frontend/planner/binding/.
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal
 from functools import partial
-from typing import Any
+from typing import Any, AnyStr
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import (
     DECIMAL_CONTEXT,
     NUMERIC_PLACES_MAX,
@@ -22,13 +21,10 @@ from argosy.sql.base.values import (
     normalize_numeric,
 )
 from argosy.sql.functions import date_time
-from argosy.sql.functions.library import json_values, numbers, patterns, templates, time_input, times
-from argosy.sql.functions.library import text as text_functions
-from argosy.sql.functions.signature import Overloads, Signature, check_length, check_text_length
+from argosy.sql.functions.limits import check_length, check_text_length
+from argosy.sql.functions.registry import Function, in_argosy, in_both, in_postgres
 
 ROUND_PLACES_MAX = 300
-
-INT, NUM, REAL, TEXT, BLOB = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, Type.BLOB
 
 
 def _substr(text: Any, start: int, length: int | None = None) -> Any:
@@ -79,7 +75,8 @@ def _checked_math(function: Callable[..., float]) -> Callable[..., float]:
     return calculate
 
 
-def _power(base: float, exponent: float) -> float:
+def power(base: float, exponent: float) -> float:
+    """Raise a REAL to a power. Raises 2201F or 22003."""
     try:
         result = base**exponent
     except ZeroDivisionError:
@@ -91,19 +88,16 @@ def _power(base: float, exponent: float) -> float:
     return check_real(result)
 
 
-def _rounding_signatures(rounding: str, round_float: Callable[[float], int]) -> list[Signature]:
-    return [
-        Signature((INT,), INT, lambda value: value),
-        Signature((NUM,), NUM, lambda value: normalize_numeric(value.to_integral_value(rounding))),
-        Signature((REAL,), REAL, lambda value: float(round_float(check_real(value)))),
-    ]
+def _rounding(names: str, rounding: str, round_float: Callable[[float], int]) -> Iterator[Function]:
+    define = partial(in_argosy, names, pushdown=True)
+    yield define("int8", "int8", lambda value: value)
+    yield define("numeric", "numeric", lambda value: normalize_numeric(value.to_integral_value(rounding)))
+    yield define("float8", "float8", lambda value: float(round_float(check_real(value))))
 
 
-def _trim_signatures(strip: Callable[..., str]) -> list[Signature]:
-    return [
-        Signature((TEXT,), TEXT, lambda text: strip(text, " ")),
-        Signature((TEXT, TEXT), TEXT, lambda text, chars: strip(text, chars)),
-    ]
+def _trimming(define: Callable[..., Function], name: str, strip: Callable[..., str]) -> Iterator[Function]:
+    yield define(name, "text", "text", lambda text: strip(text, " "), pushdown=True)
+    yield define(name, "text text", "text", lambda text, chars: strip(text, chars))  # This takes quadratic time.
 
 
 def _left(text: str, count: int) -> str:
@@ -138,91 +132,65 @@ def _chr(code: int) -> str:
     return chr(code)
 
 
-def _concat(*texts: Any) -> Any:
+def concat(*texts: str) -> str:
+    """Join texts, within the limit on the size of a result."""
     return check_text_length("".join(texts))
 
 
-FUNCTIONS: Overloads = {
-    "abs": [
-        Signature((INT,), INT, lambda value: check_integer(abs(value))),
-        Signature((NUM,), NUM, Decimal.copy_abs),  # `abs` would round to the default context's precision.
-        Signature((REAL,), REAL, lambda value: value if value is NAN else abs(value)),
-    ],
-    "sign": [Signature((each,), INT, sign) for each in (INT, NUM, REAL)],
-    "round": [
-        Signature((INT,), INT, lambda value: value),
-        Signature((NUM,), NUM, round_half_away),
-        Signature((NUM, INT), NUM, round_half_away),
-        Signature((REAL,), REAL, round_half_away),
-        Signature((REAL, INT), REAL, round_half_away),
-    ],
-    "fit": [Signature((NUM, INT, INT), NUM, fit_numeric)],
-    "floor": _rounding_signatures(ROUND_FLOOR, math.floor),
-    "ceil": _rounding_signatures(ROUND_CEILING, math.ceil),
-    "trunc": _rounding_signatures(ROUND_DOWN, math.trunc),
-    "pi": [Signature((), REAL, lambda: math.pi)],
-    "ln": [Signature((REAL,), REAL, _checked_math(math.log))],
-    "atan2": [Signature((REAL, REAL), REAL, _checked_math(math.atan2))],
-    "power": [Signature((REAL, REAL), REAL, _power)],
-    "length": [Signature((TEXT,), INT, len), Signature((BLOB,), INT, len)],
-    "octet_length": [Signature((BLOB,), INT, len), Signature((TEXT,), INT, lambda text: len(text.encode("utf-8")))],
-    "lower": [Signature((TEXT,), TEXT, str.lower)],
-    "upper": [Signature((TEXT,), TEXT, str.upper)],
-    "substr": [Signature((each, INT, *more), each, _substr) for each in (TEXT, BLOB) for more in ((), (INT,))],
-    "trim": _trim_signatures(str.strip),
-    "ltrim": _trim_signatures(str.lstrip),
-    "rtrim": _trim_signatures(str.rstrip),
-    "replace": [Signature((TEXT, TEXT, TEXT), TEXT, _replace)],
-    "instr": [Signature((each, each), INT, lambda text, part: text.find(part) + 1) for each in (TEXT, BLOB)],
-    "left": [Signature((TEXT, INT), TEXT, _left)],
-    "right": [Signature((TEXT, INT), TEXT, _right)],
-    "reverse": [Signature((TEXT,), TEXT, lambda text: text[::-1])],
-    "repeat": [Signature((TEXT, INT), TEXT, _repeat)],
-    "lpad": [Signature((TEXT, INT, *more), TEXT, _make_pad(True)) for more in ((), (TEXT,))],
-    "rpad": [Signature((TEXT, INT, *more), TEXT, _make_pad(False)) for more in ((), (TEXT,))],
-    "starts_with": [Signature((TEXT, TEXT), Type.BOOLEAN, str.startswith)],
-    "ascii": [Signature((TEXT,), INT, lambda text: ord(text[0]) if text else 0)],
-    "chr": [Signature((INT,), TEXT, _chr)],
-    "strftime": [Signature((TEXT, Type.TIMESTAMP), TEXT, date_time.strftime)],
-    "hex": [
-        Signature((BLOB,), TEXT, lambda value: value.hex().upper()),
-        Signature((TEXT,), TEXT, lambda text: check_text_length(text.encode().hex().upper())),
-    ],
-}
-FUNCTIONS |= {
-    name: [Signature((REAL,), REAL, _checked_math(getattr(math, name)))]
-    for name in (
-        "sqrt",
-        "exp",
-        "log10",
-        "sin",
-        "cos",
-        "tan",
-        "asin",
-        "acos",
-        "atan",
-        "radians",
-        "degrees",
-        "cbrt",
-        "log2",
-        "sinh",
-        "cosh",
-        "tanh",
-    )
-}
-for _topic in (json_values, numbers, patterns, templates, text_functions, time_input, times):
-    FUNCTIONS |= {name: FUNCTIONS.get(name, []) + signatures for name, signatures in _topic.FUNCTIONS.items()}
-FUNCTIONS["trunc"] += [
-    Signature((each, INT), each, partial(round_half_away, rounding=ROUND_DOWN)) for each in (NUM, REAL)
-]
-FUNCTIONS["btrim"] = FUNCTIONS["trim"]
-FUNCTIONS["strpos"] = FUNCTIONS["instr"]
-FUNCTIONS["ceiling"] = FUNCTIONS["ceil"]
-FUNCTIONS["pow"] = FUNCTIONS["power"]
-FUNCTIONS["substring"] = [*FUNCTIONS["substr"], patterns.SUBSTRING]
-FUNCTIONS["char_length"] = FUNCTIONS["character_length"] = [FUNCTIONS["length"][0]]
-# The parser generates calls of these functions for CAST to NUMERIC(p, s) and for operators. Users are not shown them.
-INTERNAL_FUNCTIONS = ("fit", "interval", "nocase", "similar_to", "glob_match")
-PUBLIC_FUNCTIONS = tuple(name for name in FUNCTIONS if name[0].isalpha() and name not in INTERNAL_FUNCTIONS)
+def _position(text: AnyStr, part: AnyStr) -> int:
+    return text.find(part) + 1
 
-CONCAT = {TEXT: _concat, BLOB: lambda left, right: left + right}
+
+sqrt = _checked_math(math.sqrt)
+_truncate = partial(round_half_away, rounding=ROUND_DOWN)
+_REAL_FUNCTIONS = (
+    "log10", "sin", "cos", "tan", "asin", "acos", "atan", "radians", "degrees", "cbrt", "log2", "sinh", "cosh", "tanh",
+)  # fmt: skip
+FUNCTIONS = (
+    in_argosy("abs", "int8", "int8", lambda value: check_integer(abs(value)), pushdown=True),
+    in_argosy("abs", "numeric", "numeric", Decimal.copy_abs, pushdown=True),  # `abs` would round to 28 digits.
+    in_argosy("abs", "float8", "float8", lambda value: value if value is NAN else abs(value), pushdown=True),
+    in_argosy("sign", "int8/numeric/float8", "int8", sign, pushdown=True),
+    in_argosy("round", "int8", "int8", lambda value: value, pushdown=True),
+    *(in_argosy("round", f"{each} int8?", each, round_half_away, pushdown=True) for each in ("numeric", "float8")),
+    in_argosy("fit", "numeric int8 int8", "numeric", fit_numeric, internal=True),
+    *_rounding("floor", ROUND_FLOOR, math.floor),
+    *_rounding("ceil ceiling", ROUND_CEILING, math.ceil),
+    *_rounding("trunc", ROUND_DOWN, math.trunc),
+    *(in_argosy("trunc", f"{each} int8", each, _truncate, pushdown=True) for each in ("numeric", "float8")),
+    in_argosy("pi", "", "float8", lambda: math.pi),
+    in_argosy("ln", "float8", "float8", _checked_math(math.log), pushdown=True),
+    in_argosy("exp", "float8", "float8", _checked_math(math.exp), pushdown=True),
+    in_argosy("sqrt", "float8", "float8", sqrt, pushdown=True),
+    *(in_argosy(name, "float8", "float8", _checked_math(getattr(math, name))) for name in _REAL_FUNCTIONS),
+    in_argosy("atan2", "float8 float8", "float8", _checked_math(math.atan2)),
+    in_argosy("power pow", "float8 float8", "float8", power),
+    in_both("length char_length character_length", "text", "int4", len, pushdown=True),
+    in_both("length", "bytea", "int4", len, pushdown=True),
+    in_both("octet_length", "bytea", "int4", len, pushdown=True),
+    in_both("octet_length", "text", "int4", lambda text: len(text.encode("utf-8")), pushdown=True),
+    in_both("lower", "text", "text", str.lower, pushdown=True),
+    in_both("upper", "text", "text", str.upper, pushdown=True),
+    *(in_argosy("substr substring", f"{each} int8 int8?", each, _substr, pushdown=True) for each in ("text", "bytea")),
+    *_trimming(in_argosy, "trim", str.strip),
+    *_trimming(in_both, "btrim", str.strip),
+    *_trimming(in_both, "ltrim", str.lstrip),
+    *_trimming(in_both, "rtrim", str.rstrip),
+    in_both("replace", "text text text", "text", _replace),
+    in_argosy("instr", "text text", "int8", _position),
+    in_both("strpos", "text text", "int4", _position),
+    in_argosy("instr strpos", "bytea bytea", "int8", _position),
+    *(in_postgres("position", f"{each} {each}", "int4", _position) for each in ("text", "bytea")),
+    in_both("left", "text int4", "text", _left, pushdown=True),
+    in_both("right", "text int4", "text", _right, pushdown=True),
+    in_both("reverse", "text", "text", lambda text: text[::-1]),
+    in_argosy("repeat", "text int8", "text", _repeat),
+    in_argosy("lpad", "text int8 text?", "text", _make_pad(True)),
+    in_argosy("rpad", "text int8 text?", "text", _make_pad(False)),
+    in_both("starts_with", "text text", "bool", str.startswith, pushdown=True),
+    in_both("ascii", "text", "int4", lambda text: ord(text[0]) if text else 0),
+    in_argosy("chr", "int8", "text", _chr),
+    in_argosy("strftime", "text timestamp", "text", date_time.strftime),
+    in_argosy("hex", "bytea", "text", lambda value: value.hex().upper()),
+    in_argosy("hex", "text", "text", lambda text: check_text_length(text.encode().hex().upper())),
+)

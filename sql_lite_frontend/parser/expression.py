@@ -23,10 +23,9 @@ from argosy.sql.parser.conversion import (
     unsupported,
 )
 from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
-from argosy.sql.parser.query.lowering import OPERATOR_NAMES, filtered
+from argosy.sql.parser.query.lowering import filtered
 
 __all__ = [
-    "OPERATOR_NAMES",
     "ExpressionParser",
     "check_args",
     "exp",

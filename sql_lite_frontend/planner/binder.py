@@ -11,8 +11,8 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue, Operation
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
-from argosy.sql.planner.binding.calls import COMPARISONS, SPECIAL_FORMS, bind_call
-from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, EnvironmentSource, is_now
+from argosy.sql.planner.binding.calls import COMPARISONS, bind_call
+from argosy.sql.planner.binding.clock import CLOCK_KEYWORDS, EnvironmentSource, is_now
 from argosy.sql.planner.binding.coercion import (
     assignment_cast,
     bind_comparison,
@@ -25,12 +25,10 @@ from argosy.sql.planner.binding.coercion import (
     to_client_type,
     unify_types,
 )
-from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
 from argosy.sql.planner.binding.site import Site, postgres_rules
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
 
 __all__ = [
-    "SPECIAL_FORMS",
     "BindHook",
     "Binder",
     "Scope",
@@ -251,15 +249,7 @@ class Binder:
             return bound
         bind = self.bind_condition if node.name in ("and", "or", "not") else self.bind
         args = tuple(bind(each) for each in node.arguments)
-        if node.name in SESSION_FUNCTIONS:
-            return bind_session_function(node.name, args, self.environment(node.name, node.location), node.location)
-        if (form := CLOCK_FORMS.get(node.name)) is not None:
-            return form(args, lambda: self.environment(node.name, node.location), node.location)
-        return bind_call(node.name, args, node.location)
-
-    def environment(self, name: str, location: int) -> Expression:
-        """Return the parameter that holds the `Environment`, for the function `name`. Raises 42P17 if there is none."""
-        return self.site(name, location).environment()
+        return bind_call(node.name, args, node.location, self._environment)
 
     def site(self, name: str, location: int) -> Site:
         """Return the context in which PostgreSQL's rules bind a call or a conversion."""

@@ -1,4 +1,4 @@
-"""The operators and functions that a program may use.
+"""The operators and functions that a program may use. A function's entry allows that with `pushdown`.
 
 Each is deterministic. Its time is constant, or linear in the size of its inputs, and it makes no value much larger than
 they are. LIKE also depends on its pattern, whose length is limited. Regular expressions, JSON and the functions that
@@ -13,23 +13,12 @@ from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
 from argosy.sql.base.values import CASTS, ilike, like
 from argosy.sql.expression.compiler import COMPARISON_OPS
 from argosy.sql.expression.nodes import Expression, Operation
-from argosy.sql.functions import exact, scalar
+from argosy.sql.functions import exact
 from argosy.sql.functions.arithmetic import ARITHMETIC
-from argosy.sql.functions.library import times
-from argosy.sql.functions.signature import Signature
+from argosy.sql.functions.builtin import OVERLOADS
 
 MEMBER = "member"  # IN, whose operands are a list and a value
 LIKE_FUNCTIONS = {"like": like, "ilike": ilike}
-FUNCTION_NAMES = frozenset(
-    (
-        *("abs", "sign", "round", "floor", "ceil", "ceiling", "trunc", "sqrt", "ln", "exp"),
-        *("length", "char_length", "character_length", "octet_length", "lower", "upper", "starts_with"),
-        *("substr", "substring", "left", "right", "trim", "btrim", "ltrim", "rtrim"),
-        *("date_part", "date_trunc"),
-    )
-)
-# With a second text, the trim functions are quadratic, and `substring` takes a regular expression.
-_ONE_TEXT_ONLY = ("trim", "btrim", "ltrim", "rtrim", "substring")
 _CAST_FAMILIES = ((*NUMBER_TYPES, Type.BOOLEAN), TEMPORAL_TYPES)
 _BOOLEANS = frozenset((Type.BOOLEAN, Type.NULL))
 
@@ -95,10 +84,10 @@ def _functions(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Calla
         yield widest, exact.ARITHMETIC[name] if widest is Type.EXACT_REAL else ARITHMETIC[name][widest]
     elif ":" in name:
         yield from _postgres_arithmetic(name, types)
-    elif name in ("+", "-"):
-        yield from _matching(times.OPERATORS[name], types)
-    elif name in FUNCTION_NAMES and not (name in _ONE_TEXT_ONLY and types.count(Type.TEXT) > 1):
-        yield from _matching((*exact.FUNCTIONS.get(name, ()), *scalar.FUNCTIONS[name]), types)
+    elif name in OVERLOADS:
+        for each in OVERLOADS[name]:
+            if each.function.pushdown and each.argument_types == types:
+                yield each.return_type, each.function.compute
     elif name in LIKE_FUNCTIONS and types in ((Type.TEXT,) * 2, (Type.TEXT,) * 3):
         yield Type.BOOLEAN, LIKE_FUNCTIONS[name]
     elif name in ("least", "greatest") and len(types) >= 2 and len(set(types)) == 1:
@@ -107,12 +96,6 @@ def _functions(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Calla
         yield Type.BOOLEAN, operator.contains
     elif len(types) == 1:
         yield from _casts(name, types[0])
-
-
-def _matching(signatures: Sequence[Signature], types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Any]]]:
-    for each in signatures:
-        if each.argument_types == types and not each.nullable:
-            yield each.return_type, each.compute
 
 
 def _casts(name: str, source: Type) -> Iterator[tuple[Type, Callable[..., Any]]]:

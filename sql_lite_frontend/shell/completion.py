@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion, PathCompleter
 from prompt_toolkit.document import Document
 
-from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.scalar import PUBLIC_FUNCTIONS
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.planner.binding.registry import functions_of
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.formats import FORMATTERS
 from argosy.sql.shell.console.splitter import is_command
@@ -92,7 +92,7 @@ class SqlCompleter(Completer):
         yield from (column.name for each in tables if each.name in mentioned for column in each.columns)
         yield from (each.name for each in tables)
         yield from keywords
-        yield from sorted((*AGGREGATES, *PUBLIC_FUNCTIONS))
+        yield from functions_of(Dialect.ARGOSY).public_names()
         yield from (column.name for each in tables if each.name not in mentioned for column in each.columns)
 
 

@@ -3,12 +3,9 @@
 from typing import TYPE_CHECKING, Any
 
 from argosy.node.base.terminal import escape_control_chars
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.values import ilike
-from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.scalar import FUNCTIONS, PUBLIC_FUNCTIONS
-from argosy.sql.parser.expression import OPERATOR_NAMES
-from argosy.sql.planner.binder import SPECIAL_FORMS
-from argosy.sql.planner.binding.clock import CLOCK_FORMS
+from argosy.sql.planner.binding.registry import functions_of
 from argosy.sql.planner.dml import column_default
 from argosy.sql.shell.console.arguments import find_table, parse_name, parse_name_list, split_word
 from argosy.sql.shell.console.errors import ShellError
@@ -23,7 +20,6 @@ if TYPE_CHECKING:
 
 COLUMN_HEADERS = ("column", "type", "null", "default", "key")
 CHECK_HEADERS = ("check", "condition")
-NON_FUNCTION_FORMS = ("||", "->>", "in", "case")  # Special forms that are not written as function calls.
 INDEX_HEADERS = ("table", "index", "columns", "unique", "state")
 SEQUENCE_HEADERS = ("sequence", "start", "increment", "minimum", "maximum", "cycle")
 
@@ -138,13 +134,13 @@ def list_indexes(shell: "Shell", _: str) -> None:
 
 def list_functions(shell: "Shell", _: str) -> None:
     """List all functions, with a row per overload. Aggregates and special forms get one row without types."""
-    overloads = [
-        (each, ", ".join(map(str, overload.argument_types)), str(overload.return_type))
-        for each in PUBLIC_FUNCTIONS
-        for overload in FUNCTIONS[each]
-    ]
-    generic = {*AGGREGATES, *SPECIAL_FORMS, *CLOCK_FORMS}.difference(OPERATOR_NAMES, NON_FUNCTION_FORMS)
-    shell.show(("function", "takes", "gives"), iter([sorted([*overloads, *((each, "…", "") for each in generic)])]))
+    registry, rows = functions_of(Dialect.ARGOSY), []
+    for name in registry.public_names():
+        overloads = [each for each in registry.overloads.get(name, ()) if not each.is_exact]
+        rows += [(name, ", ".join(map(str, each.argument_types)), str(each.return_type)) for each in overloads]
+        if name in registry.forms or not overloads:
+            rows.append((name, "…", ""))
+    shell.show(("function", "takes", "gives"), iter([sorted(rows)]))
 
 
 def _index_rows(table: Table) -> list[tuple[Any, ...]]:

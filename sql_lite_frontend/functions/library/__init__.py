@@ -1,4 +1,4 @@
-"""Scalar functions and operators by topic. Each module lists its overloads, and `scalar.FUNCTIONS` collects them.
+"""Scalar functions and operators by topic. Each module lists its entries, and `builtin.FUNCTIONS` collects them.
 
 numbers.py        bit operators, logarithms and number theory
 text.py           splitting, encoding, hashing and `printf`

@@ -4,7 +4,7 @@ PostgreSQL's functions return parts of a value as TEXT. SQLite's return a number
 is the type ANY (sql_lite_frontend/base/types.py).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from decimal import Decimal
 from functools import partial
@@ -18,9 +18,10 @@ from argosy.sql.base.types import Type
 from argosy.sql.base.values import to_any, to_text
 from argosy.sql.functions.library import json_paths
 from argosy.sql.functions.library.json_paths import MISSING, Path, TextStep, follow, sqlite_path, text_array
-from argosy.sql.functions.signature import Overloads, Signature, check_text_length
+from argosy.sql.functions.limits import check_text_length
+from argosy.sql.functions.registry import Function, in_argosy, in_both
 
-ANY, BOOL, INT, TEXT, JSON, JSONB = Type.ANY, Type.BOOLEAN, Type.INTEGER, Type.TEXT, Type.JSON, Type.JSONB
+TEXT, JSON, JSONB = Type.TEXT, Type.JSON, Type.JSONB
 
 _POSTGRES_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", type(None): "null"}
 _SQLITE_TYPES = {dict: "object", list: "array", str: "text", int: "integer", Decimal: "real", type(None): "null"}
@@ -207,59 +208,48 @@ def assemble(style: str, brackets: str, *parts: str) -> str:
     return STYLES[style][1](check_text_length(brackets[0] + ", ".join(parts) + brackets[1]))
 
 
-def _extractors(
-    to_path: Callable[..., Path], as_text: bool, steps: tuple[Type, ...], variadic: bool = False
-) -> list[Signature]:
+def _extractors(names: str, to_path: Callable[..., Path], as_text: bool, steps: str) -> Iterator[Function]:
     def extract(kind: Type, text: str, *arguments: Any) -> str | None:
         return part_at(kind, text, to_path(*arguments), as_text)
 
-    results = {JSON: JSON, JSONB: JSONB, TEXT: JSON}
-    return [
-        Signature((kind, step), TEXT if as_text else result, partial(extract, kind), nullable=True, variadic=variadic)
-        for kind, result in results.items()
-        for step in steps
-    ]
+    for kind, name, result in ((JSON, "json", "json"), (JSONB, "jsonb", "jsonb"), (TEXT, "text", "json")):
+        yield in_argosy(names, f"{name} {steps}", "text" if as_text else result, partial(extract, kind), nullable=True)
 
 
 def _text_steps(*keys: str) -> Path:
     return [TextStep(each) for each in keys]
 
 
-SUBTRACT = [Signature((JSONB, step), JSONB, _remove_member) for step in (TEXT, INT)]
-# `->>` as SQLite evaluates it.
-SQLITE_ARROW = [
-    Signature((JSON, step), ANY, lambda text, step: _sql_value(text, json_paths.arrow_path(step)), nullable=True)
-    for step in (TEXT, INT)
-]
-FUNCTIONS: Overloads = {
-    "->": _extractors(json_paths.arrow_path, False, (TEXT, INT)),
-    "->>": _extractors(json_paths.arrow_path, True, (TEXT, INT)),
-    "#>": _extractors(text_array, False, (TEXT,)),
-    "#>>": _extractors(text_array, True, (TEXT,)),
-    "#-": [Signature((JSONB, TEXT), JSONB, lambda text, keys: canonical(_remove(load(text), text_array(keys))))],
-    "@>": [Signature((JSONB, JSONB), BOOL, _document_contains)],
-    "<@": [Signature((JSONB, JSONB), BOOL, lambda inner, outer: _document_contains(outer, inner))],
-    "jsonb_exists": [Signature((JSONB, TEXT), BOOL, lambda text, key: _has_keys(any, text, (key,)))],
-    "jsonb_exists_any": [Signature((JSONB, TEXT), BOOL, lambda text, keys: _has_keys(any, text, text_array(keys)))],
-    "jsonb_exists_all": [Signature((JSONB, TEXT), BOOL, lambda text, keys: _has_keys(all, text, text_array(keys)))],
-    "jsonb_set": [Signature((JSONB, TEXT, JSONB, *create), JSONB, _jsonb_set) for create in ((), (BOOL,))],
-    "json": [Signature((JSON,), JSON, _compact)],
-    "jsonb": [Signature((JSON,), JSONB, json_text.to_jsonb)],
-    "json_valid": [Signature((each,), BOOL, json_text.is_valid) for each in (TEXT, JSON)],
-    "json_extract": [Signature((JSON, TEXT), ANY, _extract, nullable=True, variadic=True)],
-    "json_type": [Signature((JSON, *path), TEXT, _sqlite_type, nullable=True) for path in ((), (TEXT,))],
-    "json_remove": [Signature((JSON, TEXT), JSON, _sqlite_remove, nullable=True, variadic=True)],
-    "json_patch": [Signature((JSON, JSON), JSON, lambda a, b: check_text_length(dump(_patch(load(a), load(b)))))],
-    "json_strip_nulls": [Signature((JSON,), JSON, lambda text: dump(_strip_nulls(load(text))))],
-    "jsonb_strip_nulls": [Signature((JSONB,), JSONB, lambda text: canonical(_strip_nulls(load(text))))],
-}
-FUNCTIONS |= {
-    prefix + name: signatures
-    for prefix in ("json", "jsonb")
-    for name, signatures in {
-        "_extract_path": _extractors(_text_steps, False, (TEXT,), variadic=True),
-        "_extract_path_text": _extractors(_text_steps, True, (TEXT,), variadic=True),
-        "_typeof": [Signature((JSON,), TEXT, lambda text: _POSTGRES_TYPES.get(type(load(text)), "number"))],
-        "_array_length": [Signature((JSON, *path), INT, _array_length, nullable=True) for path in ((), (TEXT,))],
-    }.items()
-}
+def _arrow_value(text: str, step: str | int) -> Any:
+    return _sql_value(text, json_paths.arrow_path(step))
+
+
+# The binder chooses these two by rules of its own: `-` on JSONB, and `->>` as SQLite evaluates it.
+SUBTRACT = tuple(in_argosy("-", "jsonb text/int8", "jsonb", _remove_member).overloads())
+SQLITE_ARROW = tuple(in_argosy("->>", "json text/int8", "dynamic", _arrow_value, nullable=True).overloads())
+FUNCTIONS = (
+    *_extractors("->", json_paths.arrow_path, False, "text/int8"),
+    *_extractors("->>", json_paths.arrow_path, True, "text/int8"),
+    *_extractors("#>", text_array, False, "text"),
+    *_extractors("#>>", text_array, True, "text"),
+    in_argosy("#-", "jsonb text", "jsonb", lambda text, keys: canonical(_remove(load(text), text_array(keys)))),
+    in_both("@>", "jsonb jsonb", "bool", _document_contains),
+    in_both("<@", "jsonb jsonb", "bool", lambda inner, outer: _document_contains(outer, inner)),
+    in_both("jsonb_exists", "jsonb text", "bool", lambda text, key: _has_keys(any, text, (key,))),
+    in_argosy("jsonb_exists_any", "jsonb text", "bool", lambda text, keys: _has_keys(any, text, text_array(keys))),
+    in_argosy("jsonb_exists_all", "jsonb text", "bool", lambda text, keys: _has_keys(all, text, text_array(keys))),
+    in_argosy("jsonb_set", "jsonb text jsonb bool?", "jsonb", _jsonb_set),
+    in_argosy("json", "json", "json", _compact),
+    in_argosy("jsonb", "json", "jsonb", json_text.to_jsonb),
+    in_argosy("json_valid", "text/json", "bool", json_text.is_valid),
+    in_argosy("json_extract", "json text...", "dynamic", _extract, nullable=True),
+    in_argosy("json_type", "json text?", "text", _sqlite_type, nullable=True),
+    in_argosy("json_remove", "json text...", "json", _sqlite_remove, nullable=True),
+    in_argosy("json_patch", "json json", "json", lambda a, b: check_text_length(dump(_patch(load(a), load(b))))),
+    in_both("json_strip_nulls", "json", "json", lambda text: dump(_strip_nulls(load(text)))),
+    in_both("jsonb_strip_nulls", "jsonb", "jsonb", lambda text: canonical(_strip_nulls(load(text)))),
+    *_extractors("json_extract_path jsonb_extract_path", _text_steps, False, "text..."),
+    *_extractors("json_extract_path_text jsonb_extract_path_text", _text_steps, True, "text..."),
+    in_argosy("json_typeof jsonb_typeof", "json", "text", lambda text: _POSTGRES_TYPES.get(type(load(text)), "number")),
+    in_argosy("json_array_length jsonb_array_length", "json text?", "int8", _array_length, nullable=True),
+)

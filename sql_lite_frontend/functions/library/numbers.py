@@ -5,11 +5,9 @@ import operator
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MIN, check_integer
-from argosy.sql.functions.signature import Overloads, Signature
+from argosy.sql.functions.registry import in_argosy
 
-INT, REAL = Type.INTEGER, Type.REAL
 BITS = 64
 _NON_FINITE = {"nan": NAN, "inf": math.inf, "-inf": -math.inf}
 
@@ -34,15 +32,16 @@ def _non_finite(name: str) -> float:
     return _NON_FINITE[name]
 
 
-FUNCTIONS: Overloads = {
-    "non_finite": [Signature((Type.TEXT,), REAL, _non_finite)],
-    "&": [Signature((INT, INT), INT, operator.and_)],
-    "|": [Signature((INT, INT), INT, operator.or_)],
-    "#": [Signature((INT, INT), INT, operator.xor)],
-    "<<": [Signature((INT, INT), INT, _shift_left)],
-    ">>": [Signature((INT, INT), INT, lambda value, count: _shift_left(value, -count))],
-    "~": [Signature((INT,), INT, operator.invert)],
-    "log": [Signature((REAL,), REAL, lambda value: _log(10.0, value)), Signature((REAL, REAL), REAL, _log)],
-    "gcd": [Signature((INT, INT), INT, lambda left, right: check_integer(math.gcd(left, right)))],
-    "lcm": [Signature((INT, INT), INT, lambda left, right: check_integer(math.lcm(left, right)))],
-}
+FUNCTIONS = (
+    in_argosy("non_finite", "text", "float8", _non_finite),
+    in_argosy("&", "int8 int8", "int8", operator.and_),
+    in_argosy("|", "int8 int8", "int8", operator.or_),
+    in_argosy("#", "int8 int8", "int8", operator.xor),
+    in_argosy("<<", "int8 int8", "int8", _shift_left),
+    in_argosy(">>", "int8 int8", "int8", lambda value, count: _shift_left(value, -count)),
+    in_argosy("~", "int8", "int8", operator.invert),
+    in_argosy("log", "float8", "float8", lambda value: _log(10.0, value)),
+    in_argosy("log", "float8 float8", "float8", _log),
+    in_argosy("gcd", "int8 int8", "int8", lambda left, right: check_integer(math.gcd(left, right))),
+    in_argosy("lcm", "int8 int8", "int8", lambda left, right: check_integer(math.lcm(left, right))),
+)

@@ -9,11 +9,9 @@ import warnings
 from functools import lru_cache
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
-from argosy.sql.functions.signature import Overloads, Signature, check_length
-
-BOOL, INT, TEXT = Type.BOOLEAN, Type.INTEGER, Type.TEXT
+from argosy.sql.functions.limits import check_length
+from argosy.sql.functions.registry import in_argosy
 
 _POSIX_CLASSES = {
     "alnum": "a-zA-Z0-9",
@@ -123,22 +121,21 @@ def _replace(text: str, pattern: str, replacement: str, flags: str = "") -> str:
     return compile_regex(pattern, flags).sub(expand, text, count=0 if "g" in flags else 1)
 
 
-SUBSTRING = Signature((TEXT, TEXT), TEXT, _substring, nullable=True)
-FUNCTIONS: Overloads = {
-    "glob": [Signature((TEXT, TEXT), BOOL, lambda pattern, text: _glob(text, pattern))],
-    "glob_match": [Signature((TEXT, TEXT), BOOL, _glob)],
-    "similar_to": [Signature((TEXT, TEXT), BOOL, _similar)],
-    "regexp_like": [Signature((TEXT, TEXT, *flags), BOOL, _matches) for flags in ((), (TEXT,))],
-    "regexp_replace": [Signature((TEXT, TEXT, TEXT, *flags), TEXT, _replace) for flags in ((), (TEXT,))],
-    "regexp_substr": [
-        Signature(
-            (TEXT, TEXT),
-            TEXT,
-            lambda text, regex: (match := compile_regex(regex).search(text)) and match[0],
-            nullable=True,
-        )
-    ],
-    "regexp_count": [
-        Signature((TEXT, TEXT), INT, lambda text, regex: sum(1 for _ in compile_regex(regex).finditer(text)))
-    ],
-}
+FUNCTIONS = (
+    in_argosy("glob", "text text", "bool", lambda pattern, text: _glob(text, pattern)),
+    in_argosy("glob_match", "text text", "bool", _glob, internal=True),
+    in_argosy("similar_to", "text text", "bool", _similar, internal=True),
+    in_argosy("regexp_like", "text text text?", "bool", _matches),
+    in_argosy("regexp_replace", "text text text text?", "text", _replace),
+    in_argosy(
+        "regexp_substr",
+        "text text",
+        "text",
+        lambda text, regex: (match := compile_regex(regex).search(text)) and match[0],
+        nullable=True,
+    ),
+    in_argosy(
+        "regexp_count", "text text", "int8", lambda text, regex: sum(1 for _ in compile_regex(regex).finditer(text))
+    ),
+    in_argosy("substring", "text text", "text", _substring, nullable=True),
+)

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from datetime import date, datetime
+from datetime import date, datetime, time
 from decimal import ROUND_HALF_UP, Context, Decimal
 from functools import partial
 
@@ -10,11 +10,9 @@ from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.temporal import DAY_NAMES, MONTH_NAMES
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_CHARS_MAX
-from argosy.sql.functions.signature import Overloads, Signature
+from argosy.sql.functions.registry import in_argosy
 
-TEXT = Type.TEXT
 TEMPLATE_CHARS_MAX = 256
 JULIAN_DAY_OFFSET = 1_721_425  # from the ordinal of a date to its Julian day
 NAME_WIDTH = 9  # Without FM, the full names of months and days are padded to the longest one.
@@ -154,15 +152,13 @@ def _format_number(value: Decimal | float, template: str) -> str:
     return parts["before"] + text + "." * bool(fraction) + decimals + parts["after"]
 
 
-FUNCTIONS: Overloads = {
-    "to_char": [
-        *(Signature((each, TEXT), TEXT, _format_time) for each in (Type.TIMESTAMP, Type.TIMESTAMPTZ)),
-        Signature((Type.INTERVAL, TEXT), TEXT, _format_interval),
-        Signature(
-            (Type.TIME, TEXT),
-            TEXT,
-            lambda value, template: _format_interval(Interval(0, 0, temporal.time_to_micros(value)), template),
-        ),
-        *(Signature((each, TEXT), TEXT, _format_number) for each in (Type.NUMERIC, Type.REAL)),
-    ],
-}
+def _format_time_of_day(value: time, template: str) -> str:
+    return _format_interval(Interval(0, 0, temporal.time_to_micros(value)), template)
+
+
+FUNCTIONS = (
+    in_argosy("to_char", "timestamp/timestamptz text", "text", _format_time),
+    in_argosy("to_char", "interval text", "text", _format_interval),
+    in_argosy("to_char", "time text", "text", _format_time_of_day),
+    in_argosy("to_char", "numeric/float8 text", "text", _format_number),
+)

@@ -11,9 +11,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import CASTS, to_text
-from argosy.sql.functions.signature import Overloads, Signature, check_length, check_text_length
-
-INT, TEXT, BLOB = Type.INTEGER, Type.TEXT, Type.BLOB
+from argosy.sql.functions.limits import check_length, check_text_length
+from argosy.sql.functions.registry import in_argosy, in_both
 
 _UNICODE_ESCAPE = re.compile(r"\\(?:\\|u?([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|U([0-9a-fA-F]{8})|)")
 _FORMAT_FIELD = re.compile(
@@ -165,28 +164,26 @@ def _format_field(field: re.Match[str], value: Any) -> str:
     return format(int(value) % (1 << 64), f"{padding}{grouping}{code.replace('u', 'd')}")
 
 
-FUNCTIONS: Overloads = {
-    "split_part": [Signature((TEXT, TEXT, INT), TEXT, _split_part)],
-    "translate": [Signature((TEXT, TEXT, TEXT), TEXT, _translate)],
-    "initcap": [Signature((TEXT,), TEXT, lambda text: re.sub(r"[^\W_]+", lambda word: word[0].capitalize(), text))],
-    "char": [Signature((INT,), TEXT, _characters, variadic=True)],
-    "unicode": [Signature((TEXT,), INT, lambda text: ord(text[0]) if text else None, nullable=True)],
-    "unistr": [Signature((TEXT,), TEXT, _unistr)],
-    "bit_length": [
-        Signature((TEXT,), INT, lambda text: 8 * len(text.encode())),
-        Signature((BLOB,), INT, lambda data: 8 * len(data)),
-    ],
-    "md5": [Signature((TEXT,), TEXT, lambda text: _md5(text.encode())), Signature((BLOB,), TEXT, _md5)],
-    "sha256": [
-        Signature((BLOB,), BLOB, lambda data: hashlib.sha256(data).digest()),
-        Signature((TEXT,), BLOB, lambda text: hashlib.sha256(text.encode()).digest()),
-    ],
-    "encode": [Signature((BLOB, TEXT), TEXT, lambda data, name: check_text_length(_encoding(name)[0](data)))],
-    "decode": [Signature((TEXT, TEXT), BLOB, _decode)],
-    "unhex": [Signature((TEXT,), BLOB, _decode)],
-    "to_hex": [Signature((INT,), TEXT, lambda value: f"{value % (1 << 64):x}")],
-    "zeroblob": [Signature((INT,), BLOB, _zeroblob)],
-    "quote_ident": [Signature((TEXT,), TEXT, _quote_ident)],
-    "quote_literal": [Signature((TEXT,), TEXT, _quote_text)],
-    "nocase": [Signature((TEXT,), TEXT, lambda text: text.encode().lower().decode())],  # SQLite folds only ASCII.
-}
+FUNCTIONS = (
+    in_both("split_part", "text text int4", "text", _split_part),
+    in_both("translate", "text text text", "text", _translate),
+    in_both("initcap", "text", "text", lambda text: re.sub(r"[^\W_]+", lambda word: word[0].capitalize(), text)),
+    in_argosy("char", "int8...", "text", _characters),
+    in_argosy("unicode", "text", "int8", lambda text: ord(text[0]) if text else None, nullable=True),
+    in_argosy("unistr", "text", "text", _unistr),
+    in_both("bit_length", "text", "int4", lambda text: 8 * len(text.encode())),
+    in_both("bit_length", "bytea", "int4", lambda data: 8 * len(data)),
+    in_both("md5", "text", "text", lambda text: _md5(text.encode())),
+    in_both("md5", "bytea", "text", _md5),
+    in_argosy("sha256", "bytea", "bytea", lambda data: hashlib.sha256(data).digest()),
+    in_argosy("sha256", "text", "bytea", lambda text: hashlib.sha256(text.encode()).digest()),
+    in_argosy("encode", "bytea text", "text", lambda data, name: check_text_length(_encoding(name)[0](data))),
+    in_argosy("decode", "text text", "bytea", _decode),
+    in_argosy("unhex", "text", "bytea", _decode),
+    in_both("to_hex", "int8", "text", lambda value: f"{value % (1 << 64):x}"),
+    in_argosy("zeroblob", "int8", "bytea", _zeroblob),
+    in_argosy("quote_ident", "text", "text", _quote_ident),
+    in_argosy("quote_literal", "text", "text", _quote_text),
+    # SQLite folds only ASCII.
+    in_argosy("nocase", "text", "text", lambda text: text.encode().lower().decode(), internal=True),
+)

@@ -13,10 +13,9 @@ from typing import NamedTuple
 
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.library.templates import JULIAN_DAY_OFFSET, check_template, literal_text, token_pattern
-from argosy.sql.functions.signature import Overloads, Signature
+from argosy.sql.functions.registry import in_argosy
 
 # The field that each numeric pattern sets, and its width if another number follows it.
 _NUMBERS = {
@@ -247,7 +246,7 @@ def _read_instant(text: str, template: str) -> datetime:
         raise SqlError("22003", "TIMESTAMPTZ is out of range (years 1 to 9999)") from None
 
 
-FUNCTIONS: Overloads = {
-    "to_date": [Signature((Type.TEXT, Type.TEXT), Type.DATE, lambda text, template: read_time(text, template).date())],
-    "to_timestamp": [Signature((Type.TEXT, Type.TEXT), Type.TIMESTAMPTZ, _read_instant)],
-}
+FUNCTIONS = (
+    in_argosy("to_date", "text text", "date", lambda text, template: read_time(text, template).date()),
+    in_argosy("to_timestamp", "text text", "timestamptz", _read_instant),
+)

@@ -1,22 +1,21 @@
 """Arithmetic on dates, times and intervals, their constructors, and conversion between time zones."""
 
 from calendar import monthrange
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
+from functools import partial
 from typing import Any
 
 from argosy.sql.base import interval, temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import DAY_MICROS, HOUR_MICROS, MINUTE_MICROS, MONTH_DAYS, Interval, truncating_divmod
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import micros_to_timestamp, normalize_numeric
 from argosy.sql.functions import date_time
-from argosy.sql.functions.signature import Overloads, Signature
+from argosy.sql.functions.registry import Function, in_argosy
 
-INT, NUM, REAL, TEXT = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT
-DATE, TIME, STAMP, ZONED, INTERVAL = Type.DATE, Type.TIME, Type.TIMESTAMP, Type.TIMESTAMPTZ, Type.INTERVAL
 YEAR_DAYS = Decimal("365.25")
 
 
@@ -135,87 +134,105 @@ def _zone(name: str) -> Any:
     return temporal.find_zone(name)
 
 
-def _commuted(signature: Signature) -> list[Signature]:
-    compute = signature.compute
-    return [signature, Signature(signature.argument_types[::-1], signature.return_type, lambda a, b: compute(b, a))]
+def _commuted(operator: Function) -> tuple[Function, Function]:
+    compute, arguments = operator.compute, " ".join(operator.arguments.split()[::-1])
+    return operator, replace(operator, arguments=arguments, compute=lambda a, b: compute(b, a))
 
 
-_SHIFTS = [
-    Signature((STAMP, INTERVAL), STAMP, _add),
-    Signature((ZONED, INTERVAL), ZONED, _add),
-    Signature((TIME, INTERVAL), TIME, _add_to_time),
-    Signature((INTERVAL, INTERVAL), INTERVAL, interval.add_intervals),
-]
+def _shift_back(operator: Function) -> Function:
+    compute = operator.compute
+    return replace(operator, names="-", compute=lambda a, b: compute(a, negate(b)))
 
 
-def _shift_back(signature: Signature) -> Signature:
-    compute = signature.compute
-    return Signature(signature.argument_types, signature.return_type, lambda a, b: compute(a, negate(b)))
+def _between_times(end: time, start: time) -> Interval:
+    return Interval(0, 0, temporal.time_to_micros(end) - temporal.time_to_micros(start))
 
 
-# The arithmetic operators on everything but numbers.
-OPERATORS: Overloads = {
-    "+": [
-        *_commuted(Signature((DATE, INT), DATE, date_time.add_days)),
-        *(each for signature in _SHIFTS for each in _commuted(signature)),
-        *_commuted(Signature((DATE, TIME), STAMP, datetime.combine)),
-    ],
-    "-": [
-        Signature((DATE, INT), DATE, date_time.subtract_days),
-        Signature((DATE, DATE), INT, date_time.days_between),
-        *(Signature((each, each), INTERVAL, lambda a, b: interval.from_timedelta(a - b)) for each in (STAMP, ZONED)),
-        Signature(
-            (TIME, TIME), INTERVAL, lambda a, b: Interval(0, 0, temporal.time_to_micros(a) - temporal.time_to_micros(b))
-        ),
-        *map(_shift_back, _SHIFTS),
-    ],
-    "*": [
-        each
-        for number in (NUM, REAL)
-        for each in _commuted(
-            Signature((INTERVAL, number), INTERVAL, lambda a, b: interval.scale(a.parts, Fraction(b)))
+def _operators() -> Iterator[Function]:
+    """Yield the arithmetic operators on everything but numbers."""
+    plus, minus = partial(in_argosy, "+", pushdown=True), partial(in_argosy, "-", pushdown=True)
+    shifts = (
+        plus("timestamp interval", "timestamp", _add),
+        plus("timestamptz interval", "timestamptz", _add),
+        plus("time interval", "time", _add_to_time),
+        plus("interval interval", "interval", interval.add_intervals),
+    )
+    for each in (
+        plus("date int8", "date", date_time.add_days),
+        *shifts,
+        plus("date time", "timestamp", datetime.combine),
+    ):
+        yield from _commuted(each)
+    yield minus("date int8", "date", date_time.subtract_days)
+    yield minus("date date", "int8", date_time.days_between)
+    for kind in ("timestamp", "timestamptz"):
+        yield minus(f"{kind} {kind}", "interval", lambda a, b: interval.from_timedelta(a - b))
+    yield minus("time time", "interval", _between_times)
+    yield from map(_shift_back, shifts)
+    for kind in ("numeric", "float8"):
+        yield from _commuted(
+            in_argosy("*", f"interval {kind}", "interval", lambda a, b: interval.scale(a.parts, Fraction(b)))
         )
-    ],
-    "/": [Signature((INTERVAL, number), INTERVAL, _divide) for number in (NUM, REAL)],
-}
+        yield in_argosy("/", f"interval {kind}", "interval", _divide)
 
-FUNCTIONS: Overloads = {
-    "interval": [Signature((each, TEXT), INTERVAL, _qualified) for each in (TEXT, NUM, REAL)],
-    "date_part": [
-        *(Signature((TEXT, each), INT, date_time.date_part) for each in (DATE, STAMP)),
-        Signature((TEXT, TIME), INT, _time_part),
-        Signature((TEXT, INTERVAL), NUM, _interval_part),
-    ],
-    "date_trunc": [
-        *(Signature((TEXT, each), STAMP, date_time.date_trunc) for each in (DATE, STAMP)),
-        Signature((TEXT, ZONED), ZONED, lambda unit, value: temporal.to_timestamptz(date_time.date_trunc(unit, value))),
-        Signature((TEXT, INTERVAL), INTERVAL, lambda unit, value: interval.truncate(value, interval.unit_name(unit))),
-    ],
-    "age": [Signature((STAMP, STAMP), INTERVAL, _age)],
-    "justify_days": [Signature((INTERVAL,), INTERVAL, _justify_days)],
-    "justify_hours": [Signature((INTERVAL,), INTERVAL, _justify_hours)],
-    "justify_interval": [Signature((INTERVAL,), INTERVAL, lambda value: _justify_days(interval.from_timedelta(value)))],
-    "make_date": [Signature((INT, INT, INT), DATE, in_range(date))],
-    "make_time": [Signature((INT, INT, REAL), TIME, in_range(_make_time))],
-    "make_timestamp": [Signature((*(INT,) * 5, REAL), STAMP, in_range(_make_timestamp))],
-    "make_interval": [Signature((*(INT,) * 6, REAL)[:count], INTERVAL, _make_interval) for count in range(8)],
-    "to_timestamp": [
-        Signature(
-            (REAL,),
-            ZONED,
-            in_range(lambda seconds: temporal.to_timestamptz(micros_to_timestamp(round(Fraction(seconds) * 10**6)))),
-        )
-    ],
-    "timezone": [
-        Signature(
-            (TEXT, ZONED),
-            STAMP,
-            in_range(lambda zone, value: value.astimezone(_zone(zone)).replace(tzinfo=None, fold=0)),
-        ),
-        Signature(
-            (TEXT, STAMP), ZONED, lambda zone, value: temporal.to_timestamptz(temporal.localize(value, _zone(zone)))
-        ),
-        Signature((INTERVAL, ZONED), STAMP, lambda offset, value: temporal.to_timestamp(_add(value, offset))),
-        Signature((INTERVAL, STAMP), ZONED, lambda offset, value: temporal.to_timestamptz(_add(value, negate(offset)))),
-    ],
-}
+
+FUNCTIONS = (
+    *_operators(),
+    in_argosy("interval", "text/numeric/float8 text", "interval", _qualified, internal=True),
+    in_argosy("date_part", "text date/timestamp", "int8", date_time.date_part, pushdown=True),
+    in_argosy("date_part", "text time", "int8", _time_part, pushdown=True),
+    in_argosy("date_part", "text interval", "numeric", _interval_part, pushdown=True),
+    in_argosy("date_trunc", "text date/timestamp", "timestamp", date_time.date_trunc, pushdown=True),
+    in_argosy(
+        "date_trunc",
+        "text timestamptz",
+        "timestamptz",
+        lambda unit, value: temporal.to_timestamptz(date_time.date_trunc(unit, value)),
+        pushdown=True,
+    ),
+    in_argosy(
+        "date_trunc",
+        "text interval",
+        "interval",
+        lambda unit, value: interval.truncate(value, interval.unit_name(unit)),
+        pushdown=True,
+    ),
+    in_argosy("age", "timestamp timestamp", "interval", _age),
+    in_argosy("justify_days", "interval", "interval", _justify_days),
+    in_argosy("justify_hours", "interval", "interval", _justify_hours),
+    in_argosy("justify_interval", "interval", "interval", lambda value: _justify_days(interval.from_timedelta(value))),
+    in_argosy("make_date", "int8 int8 int8", "date", in_range(date)),
+    in_argosy("make_time", "int8 int8 float8", "time", in_range(_make_time)),
+    in_argosy("make_timestamp", "int8 int8 int8 int8 int8 float8", "timestamp", in_range(_make_timestamp)),
+    in_argosy("make_interval", "int8? int8? int8? int8? int8? int8? float8?", "interval", _make_interval),
+    in_argosy(
+        "to_timestamp",
+        "float8",
+        "timestamptz",
+        in_range(lambda seconds: temporal.to_timestamptz(micros_to_timestamp(round(Fraction(seconds) * 10**6)))),
+    ),
+    in_argosy(
+        "timezone",
+        "text timestamptz",
+        "timestamp",
+        in_range(lambda zone, value: value.astimezone(_zone(zone)).replace(tzinfo=None, fold=0)),
+    ),
+    in_argosy(
+        "timezone",
+        "text timestamp",
+        "timestamptz",
+        lambda zone, value: temporal.to_timestamptz(temporal.localize(value, _zone(zone))),
+    ),
+    in_argosy(
+        "timezone",
+        "interval timestamptz",
+        "timestamp",
+        lambda offset, value: temporal.to_timestamp(_add(value, offset)),
+    ),
+    in_argosy(
+        "timezone",
+        "interval timestamp",
+        "timestamptz",
+        lambda offset, value: temporal.to_timestamptz(_add(value, negate(offset))),
+    ),
+)

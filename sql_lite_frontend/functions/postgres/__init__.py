@@ -1,6 +1,6 @@
 """The functions and operators of PostgreSQL's dialect. They reuse those of the other dialect where both agree.
 
-registry.py       the table of overloads
+overloads.py      the choice among overloads
 shared.py         access to the implementations that both dialects share
 conversions.py    the casts between types, and when each is implicit
 arithmetic.py     arithmetic operators, which ranges can evaluate too

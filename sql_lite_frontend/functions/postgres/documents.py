@@ -1,6 +1,6 @@
 """PostgreSQL's operators and functions on json and jsonb."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, tzinfo
 from functools import partial
 from math import isfinite
@@ -17,9 +17,9 @@ from argosy.sql.base.types import JSON_TYPES, Type, TypeInfo
 from argosy.sql.base.values import to_text
 from argosy.sql.functions.library import json_paths, json_values
 from argosy.sql.functions.library.json_paths import MISSING, TextStep
-from argosy.sql.functions.postgres.registry import define
-from argosy.sql.functions.postgres.shared import share, shared
-from argosy.sql.functions.signature import check_length, check_text_length
+from argosy.sql.functions.limits import check_length, check_text_length
+from argosy.sql.functions.postgres.shared import shared
+from argosy.sql.functions.registry import Function, in_postgres
 
 
 def json_encoder(info: Any, zone: tzinfo = UTC) -> Callable[[Any], str]:
@@ -228,35 +228,32 @@ def member(key: str | None, value: str) -> str:
     return json_values.member(key, value)
 
 
-def _define_families() -> None:
+def _families() -> Iterator[Function]:
     for name, kind in (("json", Type.JSON), ("jsonb", Type.JSONB)):
         for as_text, result in ((False, name), (True, "text")):
             arrow, suffix = ">" * (1 + as_text), "_text" * as_text
-            for step in ("text", "int4"):
-                define(f"-{arrow}", f"{name} {step}", result, partial(_at_step, kind, as_text), nullable=True)
-            define(f"#{arrow}", f"{name} text[]", result, partial(_at_array, kind, as_text), nullable=True)
+            yield in_postgres(f"-{arrow}", f"{name} text/int4", result, partial(_at_step, kind, as_text), nullable=True)
+            yield in_postgres(f"#{arrow}", f"{name} text[]", result, partial(_at_array, kind, as_text), nullable=True)
             path = partial(_at_path, kind, as_text)
-            define(f"{name}_extract_path{suffix}", f"{name} text...", result, path, nullable=True)
-        define(f"{name}_typeof", name, "text", shared("json_typeof", "json"))
-        define(f"{name}_array_length", name, "int4", _array_length)
-        define(f"{name}_object", "text[] text[]?", name, partial(_object, name))
-        share(f"{name}_strip_nulls", name, name)
+            yield in_postgres(f"{name}_extract_path{suffix}", f"{name} text...", result, path, nullable=True)
+        yield in_postgres(f"{name}_typeof", name, "text", shared("json_typeof", "json"))
+        yield in_postgres(f"{name}_array_length", name, "int4", _array_length)
+        yield in_postgres(f"{name}_object", "text[] text[]?", name, partial(_object, name))
 
 
-_define_families()
-share("@>", "jsonb jsonb", "bool")
-share("<@", "jsonb jsonb", "bool")
-share("jsonb_exists ?", "jsonb text", "bool")
-define("jsonb_exists_any ?|", "jsonb text[]", "bool", partial(_has_keys, any))
-define("jsonb_exists_all ?&", "jsonb text[]", "bool", partial(_has_keys, all))
-define("||", "jsonb jsonb", "jsonb", json_values.concatenate)
-define("-", "jsonb text", "jsonb", _delete_keys)
-define("-", "jsonb text[]", "jsonb", lambda text, keys: _delete_keys(text, *_path(keys)))
-define("-", "jsonb int4", "jsonb", _delete_index)
-define("#-", "jsonb text[]", "jsonb", _delete_path)
-define("jsonb_set", "jsonb text[] jsonb bool?", "jsonb", _set)
-define("jsonb_insert", "jsonb text[] jsonb bool?", "jsonb", _insert)
-define("jsonb_pretty", "jsonb", "text", lambda text: _pretty(load(text)))
-define("jsonb_set_lax", "jsonb text[] jsonb bool? text?", "jsonb", _set_lax, nullable=True, strict=False)
-for _kind in ("text", "json", "jsonb"):
-    define("is_json", f"{_kind} text", "bool", _is_json)
+FUNCTIONS = (
+    *_families(),
+    in_postgres("?", "jsonb text", "bool", shared("jsonb_exists", "jsonb text")),
+    in_postgres("jsonb_exists_any ?|", "jsonb text[]", "bool", partial(_has_keys, any)),
+    in_postgres("jsonb_exists_all ?&", "jsonb text[]", "bool", partial(_has_keys, all)),
+    in_postgres("||", "jsonb jsonb", "jsonb", json_values.concatenate),
+    in_postgres("-", "jsonb text", "jsonb", _delete_keys),
+    in_postgres("-", "jsonb text[]", "jsonb", lambda text, keys: _delete_keys(text, *_path(keys))),
+    in_postgres("-", "jsonb int4", "jsonb", _delete_index),
+    in_postgres("#-", "jsonb text[]", "jsonb", _delete_path),
+    in_postgres("jsonb_set", "jsonb text[] jsonb bool?", "jsonb", _set),
+    in_postgres("jsonb_insert", "jsonb text[] jsonb bool?", "jsonb", _insert),
+    in_postgres("jsonb_pretty", "jsonb", "text", lambda text: _pretty(load(text))),
+    in_postgres("jsonb_set_lax", "jsonb text[] jsonb bool? text?", "jsonb", _set_lax, nullable=True, strict=False),
+    in_postgres("is_json", "text/json/jsonb text", "bool", _is_json),
+)

@@ -7,7 +7,7 @@ from functools import partial
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.functions.environment import Environment
-from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.registry import in_postgres
 
 ALGORITHMS = ("md5", "sha1", "sha224", "sha256", "sha384", "sha512")
 RANDOM_BYTES_MAX = 1024
@@ -46,11 +46,11 @@ def _random_bytes(environment: Environment, count: int) -> bytes:
     return environment.random_bytes(count)
 
 
-for _kind in ("text", "bytea"):
-    define("digest", f"{_kind} text", "bytea", _digest)
-    define("hmac", f"{_kind} {_kind} text", "bytea", _hmac)
-for _name in _CONSTANTS:
-    define(_name, "", "uuid", partial(_CONSTANTS.get, _name))
-define("gen_random_bytes", "int4", "bytea", _random_bytes, context="environment", volatile=True)
-define("uuid_generate_v3", "uuid text", "uuid", uuid.uuid3)
-define("uuid_generate_v5", "uuid text", "uuid", uuid.uuid5)
+FUNCTIONS = (
+    in_postgres("digest", "text/bytea text", "bytea", _digest),
+    *(in_postgres("hmac", f"{kind} {kind} text", "bytea", _hmac) for kind in ("text", "bytea")),
+    *(in_postgres(name, "", "uuid", partial(_CONSTANTS.get, name)) for name in _CONSTANTS),
+    in_postgres("gen_random_bytes", "int4", "bytea", _random_bytes, context="environment", volatile=True),
+    in_postgres("uuid_generate_v3", "uuid text", "uuid", uuid.uuid3),
+    in_postgres("uuid_generate_v5", "uuid text", "uuid", uuid.uuid5),
+)

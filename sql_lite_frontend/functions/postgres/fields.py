@@ -1,6 +1,6 @@
 """The fields of dates, times and intervals: `extract`, `date_part` and `date_trunc`."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import date, datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from functools import partial
@@ -14,7 +14,7 @@ from argosy.sql.base.temporal import time_to_micros, to_timestamp
 from argosy.sql.base.values import DECIMAL_CONTEXT, timestamp_to_micros
 from argosy.sql.functions import date_time
 from argosy.sql.functions.postgres.arithmetic import divide_numeric
-from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.registry import Context, Function, in_postgres
 
 JULIAN_OFFSET = 1_721_425  # the Julian day of the ordinal 0
 Number = int | Decimal
@@ -132,7 +132,7 @@ def _truncate_interval(word: str, value: Interval) -> Interval:
     return interval.truncate(value, unit)
 
 
-def _define_readers() -> None:
+def _readers() -> Iterator[Function]:
     readers: dict[str, Callable[..., Number]] = {
         "timestamp": _of_timestamp,
         "timestamptz": _of_timestamptz,
@@ -140,20 +140,24 @@ def _define_readers() -> None:
         "interval": _of_interval,
     }
     for kind, read in readers.items():
-        context = "zone" * (kind == "timestamptz")
-        define("extract", f"text {kind}", "numeric", partial(_converted, Decimal, read), context=context)
-        define("date_part", f"text {kind}", "float8", partial(_converted, float, read), context=context)
+        context: Context = "zone" if kind == "timestamptz" else ""
+        yield in_postgres("extract", f"text {kind}", "numeric", partial(_converted, Decimal, read), context=context)
+        yield in_postgres("date_part", f"text {kind}", "float8", partial(_converted, float, read), context=context)
 
 
-_define_readers()
-define("extract", "text date", "numeric", partial(_converted, Decimal, _of_date))
-define("date_part", "text date", "float8", lambda unit, value: float(_of_timestamp(unit, to_timestamp(value))))
-define("date_trunc", "text timestamp", "timestamp", _truncate)
-define("date_trunc", "text timestamptz", "timestamptz", _truncate_in, context="zone")
-define("date_trunc", "text interval", "interval", _truncate_interval)
-define(
-    "date_trunc",
-    "text timestamptz text",
-    "timestamptz",
-    lambda unit, value, zone: _truncate_in(find_zone(zone), unit, value),
+FUNCTIONS = (
+    *_readers(),
+    in_postgres("extract", "text date", "numeric", partial(_converted, Decimal, _of_date)),
+    in_postgres(
+        "date_part", "text date", "float8", lambda unit, value: float(_of_timestamp(unit, to_timestamp(value)))
+    ),
+    in_postgres("date_trunc", "text timestamp", "timestamp", _truncate),
+    in_postgres("date_trunc", "text timestamptz", "timestamptz", _truncate_in, context="zone"),
+    in_postgres("date_trunc", "text interval", "interval", _truncate_interval),
+    in_postgres(
+        "date_trunc",
+        "text timestamptz text",
+        "timestamptz",
+        lambda unit, value, zone: _truncate_in(find_zone(zone), unit, value),
+    ),
 )

@@ -5,7 +5,7 @@ It is Bob Jenkins's public-domain hash lookup3, with PostgreSQL's initial value,
 
 import struct
 
-from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.registry import in_postgres
 
 _MASK = (1 << 32) - 1
 _BLOCK = struct.Struct("<3I")
@@ -31,4 +31,4 @@ def _hash_text(text: str) -> int:
     return int(b - (b >> 31 << 32))
 
 
-define("hashtext", "text", "int4", _hash_text)
+FUNCTIONS = (in_postgres("hashtext", "text", "int4", _hash_text),)

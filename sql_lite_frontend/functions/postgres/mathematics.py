@@ -2,7 +2,7 @@
 
 import math
 import operator
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Context, Decimal, DecimalException
 from fractions import Fraction
 from functools import partial
@@ -22,7 +22,7 @@ from argosy.sql.functions.postgres.arithmetic import (
     leading_group,
     scale_of,
 )
-from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.registry import Function, in_postgres
 
 INTEGERS = {"int2": 16, "int4": 32, "int8": 64}
 FACTORIAL_MAX = 34  # the last one that 38 digits hold exactly
@@ -50,18 +50,18 @@ def _checked(check: Callable[[int], int], function: Callable[..., int], *values:
     return check(function(*values))
 
 
-def _define_integer(kind: str) -> None:
+def _integer_functions(kind: str) -> Iterator[Function]:
     pair, checked = f"{kind} {kind}", partial(partial, _checked, RANGE_CHECKS[kind])
     for name, function in (("&", operator.and_), ("|", operator.or_), ("#", operator.xor)):
-        define(name, pair, kind, function)
-    define("~", kind, kind, operator.invert)
-    define("<<", f"{kind} int4", kind, partial(_shift_left, INTEGERS[kind]), label=f"{kind}shl")
-    define(">>", f"{kind} int4", kind, partial(_shift_right, INTEGERS[kind]), label=f"{kind}shr")
-    define("neg -", kind, kind, checked(operator.neg))
-    define("abs @", kind, kind, checked(abs))
+        yield in_postgres(name, pair, kind, function)
+    yield in_postgres("~", kind, kind, operator.invert)
+    yield in_postgres("<<", f"{kind} int4", kind, partial(_shift_left, INTEGERS[kind]), label=f"{kind}shl")
+    yield in_postgres(">>", f"{kind} int4", kind, partial(_shift_right, INTEGERS[kind]), label=f"{kind}shr")
+    yield in_postgres("neg -", kind, kind, checked(operator.neg))
+    yield in_postgres("abs @", kind, kind, checked(abs))
     if kind != "int2":
-        define("gcd", pair, kind, checked(math.gcd))
-        define("lcm", pair, kind, checked(math.lcm))
+        yield in_postgres("gcd", pair, kind, checked(math.gcd))
+        yield in_postgres("lcm", pair, kind, checked(math.lcm))
 
 
 def _factorial(value: int) -> Decimal:
@@ -203,18 +203,20 @@ def _cotangent(value: float) -> float:
     return 1 / math.tan(value) if value else math.copysign(math.inf, value)
 
 
-def _define_numbers() -> None:
+def _number_functions() -> Iterator[Function]:
     for left, right in (*product(INTEGERS, repeat=2), *product(("float4", "float8"), repeat=2), ("numeric",) * 2):
         for name, function in OPERATORS[max(left, right)].items():
             if name != "%" or left == right:
-                define("% mod" if name == "%" else name, f"{left} {right}", max(left, right), function, label=name)
+                yield in_postgres(
+                    "% mod" if name == "%" else name, f"{left} {right}", max(left, right), function, label=name
+                )
     for kind in OPERATORS:
-        define("+", kind, kind, lambda value: value)
+        yield in_postgres("+", kind, kind, lambda value: value)
     for kind in INTEGERS:
-        _define_integer(kind)
+        yield from _integer_functions(kind)
     for kind in ("float4", "float8"):
-        define("neg -", kind, kind, lambda value: canonical_float(-value))
-        define("abs @", kind, kind, lambda value: canonical_float(abs(value)))
+        yield in_postgres("neg -", kind, kind, lambda value: canonical_float(-value))
+        yield in_postgres("abs @", kind, kind, lambda value: canonical_float(abs(value)))
     for names, rounding, whole in (
         ("round", ROUND_HALF_UP, round),
         ("trunc", ROUND_DOWN, math.trunc),
@@ -222,42 +224,50 @@ def _define_numbers() -> None:
         ("ceil ceiling", ROUND_CEILING, math.ceil),
     ):
         arguments = "numeric int4?" if names in ("round", "trunc") else "numeric"
-        define(names, arguments, "numeric", partial(round_numeric, rounding=rounding))
-        define(names, "float8", "float8", partial(_to_whole, whole), label=f"d{names.split()[0]}")
+        yield in_postgres(names, arguments, "numeric", partial(round_numeric, rounding=rounding))
+        yield in_postgres(names, "float8", "float8", partial(_to_whole, whole), label=f"d{names.split()[0]}")
     for name in _FLOAT_FUNCTIONS:
-        define(name, "float8", "float8", _float_function(getattr(math, name)))
+        yield in_postgres(name, "float8", "float8", _float_function(getattr(math, name)))
     for kind in ("int4", "int8"):
-        define("random", f"{kind} {kind}", kind, _random_integer, context="environment", volatile=True)
+        yield in_postgres("random", f"{kind} {kind}", kind, _random_integer, context="environment", volatile=True)
 
 
-_define_numbers()
-define("neg -", "numeric", "numeric", DECIMAL_CONTEXT.minus)
-define("abs @", "numeric", "numeric", Decimal.copy_abs)
-define("sign", "numeric", "numeric", lambda value: Decimal((value > 0) - (value < 0)))
-define("sign", "float8", "float8", lambda value: float((value is not NAN and value > 0) - (value < 0)))
-define("sqrt", "numeric", "numeric", _sqrt)
-define("sqrt |/", "float8", "float8", _float_function(math.sqrt, _check_root))
-define("||/", "float8", "float8", _float_function(math.cbrt))
-define("exp", "numeric", "numeric", lambda value: _irrational(_WORKING.exp, float(value) * math.log10(math.e), value))
-define("exp", "float8", "float8", _float_function(_never_zero(math.exp)))
-define("ln", "numeric", "numeric", lambda value: _irrational(_WORKING.ln, _logarithm_weight(value), value))
-define("ln", "float8", "float8", _float_function(math.log, _check_logarithm))
-define("log log10", "numeric", "numeric", partial(_log, Decimal(10)))
-define("log log10", "float8", "float8", _float_function(math.log10, _check_logarithm))
-define("log", "numeric numeric", "numeric", _log)
-define("power pow ^", "numeric numeric", "numeric", _power)
-define("power pow ^", "float8 float8", "float8", _float_function(_never_zero(math.pow), _check_power))
-define("atan2", "float8 float8", "float8", _float_function(math.atan2))
-define("cot", "float8", "float8", lambda value: _float_function(_cotangent)(value) if value else _cotangent(value))
-define("pi", "", "float8", lambda: math.pi)
-define("div", "numeric numeric", "numeric", _quotient)
-define("gcd", "numeric numeric", "numeric", partial(_on_digits, math.gcd))
-define("lcm", "numeric numeric", "numeric", partial(_on_digits, math.lcm))
-define("factorial", "int8", "numeric", _factorial)
-define("scale", "numeric", "int4", scale_of)
-define("min_scale", "numeric", "int4", lambda value: scale_of(_trim_scale(value)))
-define("trim_scale", "numeric", "numeric", _trim_scale)
-define("width_bucket", "numeric numeric numeric int4", "int4", _width_bucket)
-define("width_bucket", "float8 float8 float8 int4", "int4", _width_bucket)
-define("random", "", "float8", sources.random_fraction, context="environment", volatile=True)
-define("gen_random_uuid uuid_generate_v4", "", "uuid", sources.random_uuid, context="environment", volatile=True)
+FUNCTIONS = (
+    *_number_functions(),
+    in_postgres("neg -", "numeric", "numeric", DECIMAL_CONTEXT.minus),
+    in_postgres("abs @", "numeric", "numeric", Decimal.copy_abs),
+    in_postgres("sign", "numeric", "numeric", lambda value: Decimal((value > 0) - (value < 0))),
+    in_postgres("sign", "float8", "float8", lambda value: float((value is not NAN and value > 0) - (value < 0))),
+    in_postgres("sqrt", "numeric", "numeric", _sqrt),
+    in_postgres("sqrt |/", "float8", "float8", _float_function(math.sqrt, _check_root)),
+    in_postgres("||/", "float8", "float8", _float_function(math.cbrt)),
+    in_postgres(
+        "exp", "numeric", "numeric", lambda value: _irrational(_WORKING.exp, float(value) * math.log10(math.e), value)
+    ),
+    in_postgres("exp", "float8", "float8", _float_function(_never_zero(math.exp))),
+    in_postgres("ln", "numeric", "numeric", lambda value: _irrational(_WORKING.ln, _logarithm_weight(value), value)),
+    in_postgres("ln", "float8", "float8", _float_function(math.log, _check_logarithm)),
+    in_postgres("log log10", "numeric", "numeric", partial(_log, Decimal(10))),
+    in_postgres("log log10", "float8", "float8", _float_function(math.log10, _check_logarithm)),
+    in_postgres("log", "numeric numeric", "numeric", _log),
+    in_postgres("power pow ^", "numeric numeric", "numeric", _power),
+    in_postgres("power pow ^", "float8 float8", "float8", _float_function(_never_zero(math.pow), _check_power)),
+    in_postgres("atan2", "float8 float8", "float8", _float_function(math.atan2)),
+    in_postgres(
+        "cot", "float8", "float8", lambda value: _float_function(_cotangent)(value) if value else _cotangent(value)
+    ),
+    in_postgres("pi", "", "float8", lambda: math.pi),
+    in_postgres("div", "numeric numeric", "numeric", _quotient),
+    in_postgres("gcd", "numeric numeric", "numeric", partial(_on_digits, math.gcd)),
+    in_postgres("lcm", "numeric numeric", "numeric", partial(_on_digits, math.lcm)),
+    in_postgres("factorial", "int8", "numeric", _factorial),
+    in_postgres("scale", "numeric", "int4", scale_of),
+    in_postgres("min_scale", "numeric", "int4", lambda value: scale_of(_trim_scale(value))),
+    in_postgres("trim_scale", "numeric", "numeric", _trim_scale),
+    in_postgres("width_bucket", "numeric numeric numeric int4", "int4", _width_bucket),
+    in_postgres("width_bucket", "float8 float8 float8 int4", "int4", _width_bucket),
+    in_postgres("random", "", "float8", sources.random_fraction, context="environment", volatile=True),
+    in_postgres(
+        "gen_random_uuid uuid_generate_v4", "", "uuid", sources.random_uuid, context="environment", volatile=True
+    ),
+)

@@ -12,6 +12,7 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
+from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.postgres.greediness import (
     BRACKETS,
     TOKEN,
@@ -21,8 +22,7 @@ from argosy.sql.functions.postgres.greediness import (
     looks_ahead,
     prefers_shortest,
 )
-from argosy.sql.functions.postgres.registry import define
-from argosy.sql.functions.signature import check_length
+from argosy.sql.functions.registry import in_postgres
 
 MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, including that of others while the match is suspended
 PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
@@ -194,21 +194,23 @@ def _similar_substring(text: str, pattern: str, escape: str) -> str | None:
     return _substr(text, (all_lazy(head) if separator else head) + separator + rest, group=1)
 
 
-define("~", "text text", "bool", _matches)
-define("~*", "text text", "bool", partial(_matches, flags="i"))
-define("!~", "text text", "bool", lambda text, pattern: not _matches(text, pattern))
-define("!~*", "text text", "bool", lambda text, pattern: not _matches(text, pattern, "i"))
-define("regexp_like", "text text text?", "bool", _matches)
-define("regexp_count", "text text int4? text?", "int4", _count)
-define("regexp_instr", "text text int4? int4? int4? text? int4?", "int4", _instr)
-define("regexp_substr", "text text int4? int4? text? int4?", "text", _substr, nullable=True)
-define("regexp_replace", "text text text int4 int4? text?", "text", _replace)
-define(
-    "regexp_replace",
-    "text text text text?",
-    "text",
-    lambda text, pattern, new, flags="": _replace(text, pattern, new, 1, int("g" not in flags), flags),
+FUNCTIONS = (
+    in_postgres("~", "text text", "bool", _matches),
+    in_postgres("~*", "text text", "bool", partial(_matches, flags="i")),
+    in_postgres("!~", "text text", "bool", lambda text, pattern: not _matches(text, pattern)),
+    in_postgres("!~*", "text text", "bool", lambda text, pattern: not _matches(text, pattern, "i")),
+    in_postgres("regexp_like", "text text text?", "bool", _matches),
+    in_postgres("regexp_count", "text text int4? text?", "int4", _count),
+    in_postgres("regexp_instr", "text text int4? int4? int4? text? int4?", "int4", _instr),
+    in_postgres("regexp_substr", "text text int4? int4? text? int4?", "text", _substr, nullable=True),
+    in_postgres("regexp_replace", "text text text int4 int4? text?", "text", _replace),
+    in_postgres(
+        "regexp_replace",
+        "text text text text?",
+        "text",
+        lambda text, pattern, new, flags="": _replace(text, pattern, new, 1, int("g" not in flags), flags),
+    ),
+    in_postgres("substring", "text text", "text", partial(_substr, group=1), nullable=True),
+    in_postgres("substring", "text text text", "text", _similar_substring, nullable=True),
+    in_postgres("similar_to_escape", "text text?", "text", _similar_to_escape),
 )
-define("substring", "text text", "text", partial(_substr, group=1), nullable=True)
-define("substring", "text text text", "text", _similar_substring, nullable=True)
-define("similar_to_escape", "text text?", "text", _similar_to_escape)

@@ -5,15 +5,14 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import named_type
-from argosy.sql.functions import scalar
-from argosy.sql.functions.postgres.registry import define
-from argosy.sql.functions.signature import Overloads
+from argosy.sql.functions.builtin import OVERLOADS
+from argosy.sql.functions.registry import Function, in_postgres
 
 
-def shared(name: str, arguments: str, table: Overloads = scalar.FUNCTIONS) -> Callable[..., Any]:
-    """Return the other dialect's function for these argument types, which are written as for `define`."""
+def shared(name: str, arguments: str) -> Callable[..., Any]:
+    """Return the other dialect's function for these argument types, which are written as in a `Function`."""
     types = tuple(named_type(each.removesuffix("?")).type for each in arguments.split())
-    return next(each.compute for each in table[name] if each.argument_types == types)
+    return next(each.function.compute for each in OVERLOADS[name] if each.argument_types == types)
 
 
 def restated(state: str, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -28,7 +27,6 @@ def restated(state: str, function: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-def share(names: str, arguments: str, result: str, state: str = "") -> None:
-    """Define functions as the other dialect defines the first of `names`. `state` replaces the SQLSTATE of errors."""
-    compute = shared(names.split()[0], arguments)
-    define(names, arguments, result, restated(state, compute) if state else compute)
+def share(name: str, arguments: str, result: str, state: str) -> Function:
+    """Return the other dialect's function as one of PostgreSQL's, whose errors have the SQLSTATE `state`."""
+    return in_postgres(name, arguments, result, restated(state, shared(name, arguments)))

@@ -3,7 +3,7 @@
 import hashlib
 import re
 import unicodedata
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
@@ -12,9 +12,9 @@ from argosy.sql.base.postgres.text import read_bytea
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
 from argosy.sql.functions import scalar
-from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.postgres.shared import restated, share, shared
-from argosy.sql.functions.signature import check_length, check_text_length
+from argosy.sql.functions.registry import Function, in_postgres
 
 _FORMAT_FIELD = re.compile(r"%(?:([0-9]{1,9})\$)?(-*)(?:([0-9]{1,9})|(\*)(?:([0-9]{1,9})\$)?)?(.?)", re.DOTALL)
 _UNPRINTABLE_BYTE = re.compile(rb"[\\\x00\x80-\xff]")
@@ -154,65 +154,58 @@ def _concatenate_bytes(left: bytes, right: bytes) -> bytes:
     return left + right
 
 
-def _define_families() -> None:
+def _families() -> Iterator[Function]:
     for kind in ("text", "bytea"):
-        share("length", kind, "int4")
-        share("octet_length", kind, "int4")
-        share("bit_length", kind, "int4")
-        share("md5", kind, "text")
-        define("position", f"{kind} {kind}", "int4", shared("instr", f"{kind} {kind}"))
-        define("substr substring", f"{kind} int4 int4?", kind, _substring, label="text_substr")
-        define("overlay", f"{kind} {kind} int4 int4?", kind, _overlay)
+        yield in_postgres("substr substring", f"{kind} int4 int4?", kind, _substring, label="text_substr")
+        yield in_postgres("overlay", f"{kind} {kind} int4 int4?", kind, _overlay)
     for names, strip in (("btrim", bytes.strip), ("ltrim", bytes.lstrip), ("rtrim", bytes.rstrip)):
-        share(names, "text", "text")
-        share(names, "text text", "text")
-        define(names, "bytea bytea", "bytea", strip)
-    for name in ("lower", "upper", "initcap", "reverse"):
-        share(name, "text", "text")
-    for name in ("left", "right"):
-        share(name, "text int4", "text")
+        yield in_postgres(names, "bytea bytea", "bytea", strip)
     for name in ("lpad", "rpad"):
-        share(name, "text int4 text?", "text", "54000")
+        yield share(name, "text int4 text?", "text", "54000")
     for name in ("sha224", "sha256", "sha384", "sha512"):
-        define(name, "bytea", "bytea", partial(_digest, name))
+        yield in_postgres(name, "bytea", "bytea", partial(_digest, name))
 
 
-_define_families()
-share("char_length character_length", "text", "int4")
-share("strpos", "text text", "int4")
-share("replace", "text text text", "text")
-share("translate", "text text text", "text")
-share("split_part", "text text int4", "text")
-share("repeat", "text int4", "text", "54000")
-share("starts_with ^@", "text text", "bool")
-share("ascii", "text", "int4")
-define("chr", "int4", "text", _character)
-share("unistr", "text", "text", "42601")
-share("to_hex", "int8", "text")
-define("to_hex", "int4", "text", lambda value: f"{value % (1 << 32):x}", label="to_hex32")
-define("to_bin", "int4", "text", lambda value: f"{value % (1 << 32):b}", label="to_bin32")
-define("to_bin", "int8", "text", lambda value: f"{value % (1 << 64):b}")
-define("to_oct", "int4", "text", lambda value: f"{value % (1 << 32):o}", label="to_oct32")
-define("to_oct", "int8", "text", lambda value: f"{value % (1 << 64):o}")
-define("||", "text text", "text", scalar.CONCAT[scalar.TEXT])
-define("||", "bytea bytea", "bytea", _concatenate_bytes)
-define("like", "text text", "bool", like)
-define("ilike", "text text", "bool", ilike)
-define(
-    "like", "bytea bytea", "bool", lambda data, pattern: like(data.decode("latin-1"), pattern.decode("latin-1"), "\\")
+FUNCTIONS = (
+    *_families(),
+    share("repeat", "text int4", "text", "54000"),
+    in_postgres("^@", "text text", "bool", str.startswith),
+    in_postgres("chr", "int4", "text", _character),
+    share("unistr", "text", "text", "42601"),
+    in_postgres("to_hex", "int4", "text", lambda value: f"{value % (1 << 32):x}", label="to_hex32"),
+    in_postgres("to_bin", "int4", "text", lambda value: f"{value % (1 << 32):b}", label="to_bin32"),
+    in_postgres("to_bin", "int8", "text", lambda value: f"{value % (1 << 64):b}"),
+    in_postgres("to_oct", "int4", "text", lambda value: f"{value % (1 << 32):o}", label="to_oct32"),
+    in_postgres("to_oct", "int8", "text", lambda value: f"{value % (1 << 64):o}"),
+    in_postgres("||", "text text", "text", scalar.concat),
+    in_postgres("||", "bytea bytea", "bytea", _concatenate_bytes),
+    in_postgres("like", "text text", "bool", like),
+    in_postgres("ilike", "text text", "bool", ilike),
+    in_postgres(
+        "like",
+        "bytea bytea",
+        "bool",
+        lambda data, pattern: like(data.decode("latin-1"), pattern.decode("latin-1"), "\\"),
+    ),
+    in_postgres("like_escape", "text text", "text", _like_escape),
+    in_postgres("quote_ident", "text", "text", quote_name),
+    in_postgres(
+        "encode", "bytea text", "text", lambda data, how: _to_escaped(data) if how == "escape" else _encode(data, how)
+    ),
+    in_postgres(
+        "decode", "text text", "bytea", lambda text, how: read_bytea(text) if how == "escape" else _decode(text, how)
+    ),
+    in_postgres("convert_to", "text name", "bytea", partial(_recode, str.encode)),
+    in_postgres("convert_from", "bytea name", "text", partial(_recode, bytes.decode)),
+    in_postgres("get_byte", "bytea int4", "int4", lambda data, index: data[_check_index(index, len(data))]),
+    in_postgres(
+        "get_bit", "bytea int8", "int4", lambda data, at: data[_check_index(at, 8 * len(data)) // 8] >> at % 8 & 1
+    ),
+    in_postgres("set_byte", "bytea int4 int4", "bytea", _set_byte),
+    in_postgres("set_bit", "bytea int8 int4", "bytea", _set_bit),
+    in_postgres("bit_count", "bytea", "int8", lambda data: int.from_bytes(data).bit_count()),
+    in_postgres("normalize", "text text?", "text", _normalize),
+    in_postgres("is_normalized", "text text?", "bool", lambda text, *form: _normalize(text, *form) == text),
+    in_postgres("host", "inet", "text", lambda address: address.partition("/")[0]),
+    in_postgres("family", "inet", "int4", lambda address: 6 if ":" in address else 4),
 )
-define("like_escape", "text text", "text", _like_escape)
-define("quote_ident", "text", "text", quote_name)
-define("encode", "bytea text", "text", lambda data, how: _to_escaped(data) if how == "escape" else _encode(data, how))
-define("decode", "text text", "bytea", lambda text, how: read_bytea(text) if how == "escape" else _decode(text, how))
-define("convert_to", "text name", "bytea", partial(_recode, str.encode))
-define("convert_from", "bytea name", "text", partial(_recode, bytes.decode))
-define("get_byte", "bytea int4", "int4", lambda data, index: data[_check_index(index, len(data))])
-define("get_bit", "bytea int8", "int4", lambda data, at: data[_check_index(at, 8 * len(data)) // 8] >> at % 8 & 1)
-define("set_byte", "bytea int4 int4", "bytea", _set_byte)
-define("set_bit", "bytea int8 int4", "bytea", _set_bit)
-define("bit_count", "bytea", "int8", lambda data: int.from_bytes(data).bit_count())
-define("normalize", "text text?", "text", _normalize)
-define("is_normalized", "text text?", "bool", lambda text, *form: _normalize(text, *form) == text)
-define("host", "inet", "text", lambda address: address.partition("/")[0])
-define("family", "inet", "int4", lambda address: 6 if ":" in address else 4)

@@ -9,7 +9,7 @@ from math import isfinite
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import PATTERN_CACHE_SIZE, normalize_numeric
 from argosy.sql.functions.library.templates import TEMPLATE_CHARS_MAX, check_template, ordinal_suffix
-from argosy.sql.functions.postgres.registry import define
+from argosy.sql.functions.registry import in_postgres
 
 _PATTERNS = "EEEE|FM|MI|PL|PR|RN|SG|TH|[BCDGLSV]"
 _TOKEN = re.compile(rf'({_PATTERNS}|{_PATTERNS.lower()}|[09.,])|"((?:\\.|[^"])*)"?|\\?(")|(.)', re.DOTALL)
@@ -187,6 +187,10 @@ def _to_number(text: str, template: str) -> Decimal | None:
     return normalize_numeric(Decimal("-" * is_negative + digits))
 
 
-for _kind, _precision in (("int4", 0), ("int8", 0), ("numeric", 0), ("float4", 6), ("float8", 15)):
-    define("to_char", f"{_kind} text", "text", partial(_to_char, _precision), label="number_to_char")
-define("to_number", "text text", "numeric", _to_number, nullable=True)
+FUNCTIONS = (
+    *(
+        in_postgres("to_char", f"{kind} text", "text", partial(_to_char, precision), label="number_to_char")
+        for kind, precision in (("int4", 0), ("int8", 0), ("numeric", 0), ("float4", 6), ("float8", 15))
+    ),
+    in_postgres("to_number", "text text", "numeric", _to_number, nullable=True),
+)

@@ -1,7 +1,7 @@
 """PostgreSQL's arithmetic on dates, times and intervals, their constructors and templates, and time zones."""
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import partial
 from operator import mul, truediv
@@ -13,9 +13,9 @@ from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, 
 from argosy.sql.functions.library import templates, times
 from argosy.sql.functions.library.time_input import read_time
 from argosy.sql.functions.postgres.arithmetic import division_by_zero
-from argosy.sql.functions.postgres.registry import define
 from argosy.sql.functions.postgres.shared import restated, share, shared
 from argosy.sql.functions.postgres.templates import roman
+from argosy.sql.functions.registry import Context, Function, in_postgres
 
 OVERFLOW = "22008"
 DAY_SECONDS = 86_400
@@ -29,7 +29,7 @@ _OPERATORS = (
     ("+", "interval interval", "interval"), ("-", "interval interval", "interval"), ("-", "time time", "interval"),
     ("-", "timestamp timestamp", "interval"), ("-", "timestamptz timestamptz", "interval"),
 )  # fmt: skip
-_add = restated(OVERFLOW, shared("+", "timestamp interval", times.OPERATORS))
+_add = restated(OVERFLOW, shared("+", "timestamp interval"))
 _age = shared("age", "timestamp timestamp")
 _make_timestamp = restated(OVERFLOW, shared("make_timestamp", "int4 int4 int4 int4 int4 float8"))
 # The patterns for writing that only this dialect has. The other one prints their letters.
@@ -131,22 +131,22 @@ def _make_timestamptz(zone: tzinfo, *fields: Any) -> datetime:
     return from_local(zone, _finite(_make_timestamp, *fields[:6]))
 
 
-def _define_families() -> None:
+def _families() -> Iterator[Function]:
     for name, operands, result in _OPERATORS:
-        define(name, operands, result, restated(OVERFLOW, shared(name, operands, times.OPERATORS)))
-    for kind, add, context in (("date", _add_to_date, ""), ("timestamptz", _add_in, "zone")):
+        yield in_postgres(name, operands, result, restated(OVERFLOW, shared(name, operands)))
+    for kind, add in (("date", _add_to_date), ("timestamptz", _add_in)):
+        context: Context = "" if kind == "date" else "zone"
         result = "timestamp" if kind == "date" else kind
-        define("+", f"{kind} interval", result, add, context=context)
-        define("+", f"interval {kind}", result, partial(_commuted, add), context=context)
-        define("-", f"{kind} interval", result, partial(_negated, add), context=context)
+        yield in_postgres("+", f"{kind} interval", result, add, context=context)
+        yield in_postgres("+", f"interval {kind}", result, partial(_commuted, add), context=context)
+        yield in_postgres("-", f"{kind} interval", result, partial(_negated, add), context=context)
     for kind in ("timestamp", "timestamptz"):
-        define("date_bin", f"interval {kind} {kind}", kind, _bin)
+        yield in_postgres("date_bin", f"interval {kind} {kind}", kind, _bin)
     for kind in ("timestamp", "timestamptz", "time"):
-        define("overlaps", " ".join((kind,) * 4), "bool", _overlaps, nullable=True, strict=False)
-    for kind in ("date", "timestamp", "timestamptz", "interval"):
-        define("isfinite", kind, "bool", lambda _: True)
+        yield in_postgres("overlaps", " ".join((kind,) * 4), "bool", _overlaps, nullable=True, strict=False)
+    yield in_postgres("isfinite", "date/timestamp/timestamptz/interval", "bool", lambda _: True)
     for name in ("justify_days", "justify_hours", "justify_interval"):
-        share(name, "interval", "interval", OVERFLOW)
+        yield share(name, "interval", "interval", OVERFLOW)
     for name, fields, result in (
         ("make_date", "int4 int4 int4", "date"),
         ("make_time", "int4 int4 float8", "time"),
@@ -154,7 +154,7 @@ def _define_families() -> None:
         ("make_interval", "int4? int4? int4? int4? int4? int4? float8?", "interval"),
         ("to_timestamp", "float8", "timestamptz"),
     ):
-        define(name, fields, result, partial(_finite, shared(name, fields)))
+        yield in_postgres(name, fields, result, partial(_finite, shared(name, fields)))
 
 
 def _commuted(add: Callable[..., Any], *arguments: Any) -> Any:
@@ -165,31 +165,39 @@ def _negated(add: Callable[..., Any], *arguments: Any) -> Any:
     return add(*arguments[:-1], times.negate(arguments[-1]))
 
 
-_define_families()
-define("interval", "text text", "interval", read_interval)
-define("*", "interval float8", "interval", partial(_scale, mul))
-define("*", "float8 interval", "interval", lambda number, value: _scale(mul, value, number))
-define("/", "interval float8", "interval", partial(_scale, truediv))
-define("neg -", "interval", "interval", times.negate)
-define("date_add", "timestamptz interval", "timestamptz", _add_in, context="zone")
-define("date_subtract", "timestamptz interval", "timestamptz", partial(_negated, _add_in), context="zone")
-define("age", "timestamp timestamp", "interval", _age)
-define(
-    "age",
-    "timestamptz timestamptz",
-    "interval",
-    lambda zone, end, start: _age(to_local(zone, end), to_local(zone, start)),
-    context="zone",
+FUNCTIONS = (
+    *_families(),
+    in_postgres("interval", "text text", "interval", read_interval),
+    in_postgres("*", "interval float8", "interval", partial(_scale, mul)),
+    in_postgres("*", "float8 interval", "interval", lambda number, value: _scale(mul, value, number)),
+    in_postgres("/", "interval float8", "interval", partial(_scale, truediv)),
+    in_postgres("neg -", "interval", "interval", times.negate),
+    in_postgres("date_add", "timestamptz interval", "timestamptz", _add_in, context="zone"),
+    in_postgres("date_subtract", "timestamptz interval", "timestamptz", partial(_negated, _add_in), context="zone"),
+    in_postgres("age", "timestamp timestamp", "interval", _age),
+    in_postgres(
+        "age",
+        "timestamptz timestamptz",
+        "interval",
+        lambda zone, end, start: _age(to_local(zone, end), to_local(zone, start)),
+        context="zone",
+    ),
+    in_postgres("timezone", "text timestamptz", "timestamp", lambda zone, value: to_local(find_zone(zone), value)),
+    in_postgres("timezone", "text timestamp", "timestamptz", lambda zone, value: from_local(find_zone(zone), value)),
+    in_postgres(
+        "timezone", "interval timestamptz", "timestamp", lambda offset, value: to_local(_fixed_zone(offset), value)
+    ),
+    in_postgres(
+        "timezone", "interval timestamp", "timestamptz", lambda offset, value: from_local(_fixed_zone(offset), value)
+    ),
+    in_postgres("timezone", "timestamptz", "timestamp", to_local, context="zone"),
+    in_postgres("timezone", "timestamp", "timestamptz", from_local, context="zone"),
+    in_postgres(
+        "make_timestamptz", "int4 int4 int4 int4 int4 float8 text?", "timestamptz", _make_timestamptz, context="zone"
+    ),
+    in_postgres("to_char", "timestamp text", "text", _write_template),
+    in_postgres("to_char", "timestamptz text", "text", _to_char, context="zone"),
+    share("to_char", "interval text", "text", "22007"),
+    in_postgres("to_date", "text text", "date", lambda text, template: read_time(text, template, find_zone).date()),
+    in_postgres("to_timestamp", "text text", "timestamptz", _to_timestamp, context="zone"),
 )
-define("timezone", "text timestamptz", "timestamp", lambda zone, value: to_local(find_zone(zone), value))
-define("timezone", "text timestamp", "timestamptz", lambda zone, value: from_local(find_zone(zone), value))
-define("timezone", "interval timestamptz", "timestamp", lambda offset, value: to_local(_fixed_zone(offset), value))
-define("timezone", "interval timestamp", "timestamptz", lambda offset, value: from_local(_fixed_zone(offset), value))
-define("timezone", "timestamptz", "timestamp", to_local, context="zone")
-define("timezone", "timestamp", "timestamptz", from_local, context="zone")
-define("make_timestamptz", "int4 int4 int4 int4 int4 float8 text?", "timestamptz", _make_timestamptz, context="zone")
-define("to_char", "timestamp text", "text", _write_template)
-define("to_char", "timestamptz text", "text", _to_char, context="zone")
-share("to_char", "interval text", "text", "22007")
-define("to_date", "text text", "date", lambda text, template: read_time(text, template, find_zone).date())
-define("to_timestamp", "text text", "timestamptz", _to_timestamp, context="zone")

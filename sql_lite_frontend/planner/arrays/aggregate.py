@@ -10,12 +10,12 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import ordered_input
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.casts import is_untyped
 from argosy.sql.planner.postgres.operators import condition
-from argosy.sql.planner.postgres.registry import Arguments, Site, form
 
 
-@form("array_agg")
 def _misplaced(_: Arguments, site: Site) -> Expression:
     message = "aggregate function array_agg is only allowed in SELECT, HAVING and ORDER BY, and cannot be nested"
     raise SqlError("42803", message, site.location)
@@ -46,3 +46,6 @@ def bind_array_agg(node: ast.Call, bind: Callable[[Any], Expression]) -> tuple[p
         "array_stack" if value.type.element else "array_agg", argument, node.distinct, None, order
     )
     return aggregate, Field("array_agg", value.type.array, True, declared=element_declared(value.declared))
+
+
+FUNCTIONS = (form(_misplaced, "array_agg"),)

@@ -11,7 +11,9 @@ from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.arrays import elements, shapes, text
+from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.functions.postgres.documents import assign_member
+from argosy.sql.functions.registry import in_postgres
 from argosy.sql.planner.arrays.operands import (
     INT4,
     computed_once,
@@ -21,9 +23,10 @@ from argosy.sql.planner.arrays.operands import (
     map_elements,
 )
 from argosy.sql.planner.binding.coercion import strict, to_result
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import TEXT, coerce, implicit, is_untyped, type_of, unify
-from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, define, form
 
 
 class Polymorphic(NamedTuple):
@@ -56,11 +59,6 @@ POLYMORPHIC = {
 }
 CONTAINMENT = {"@>": elements.contains, "<@": elements.is_contained, "&&": elements.overlaps}
 
-for _more in ("", " text"):
-    define("string_to_array", f"text text{_more}", "text[]", text.split, nullable=True, strict=False)
-    define("regexp_match", f"text text{_more}", "text[]", text.first_match, nullable=True)
-    define("regexp_split_to_array", f"text text{_more}", "text[]", text.split_at_matches)
-
 
 def _call(name: str, args: Arguments, result: TypeInfo, compute: Callable[..., Any], strict: bool) -> Operation:
     return Operation(name, args, result.type, True, compute, strict=strict, declared=result.declared)
@@ -78,12 +76,10 @@ def _bind_polymorphic(name: str, args: Arguments, site: Site) -> Expression | No
     return _call(name, converted, result.info, function.compute, function.strict)
 
 
-@form(*POLYMORPHIC)
 def _function(args: Arguments, site: Site) -> Expression | None:
     return _bind_polymorphic(site.name, args, site)
 
 
-@form("||")
 def _concatenation(args: Arguments, site: Site) -> Expression | None:
     """Bind `||` beside an array, where an untyped operand is an array too."""
     if len(args) != 2 or not any(each.type.element for each in args):
@@ -92,7 +88,6 @@ def _concatenation(args: Arguments, site: Site) -> Expression | None:
     return _bind_polymorphic("array_cat" if left and right else "array_append" if left else "array_prepend", args, site)
 
 
-@form(*CONTAINMENT)
 def _containment(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 2 or not any(each.type.element for each in args):
         return None
@@ -100,7 +95,6 @@ def _containment(args: Arguments, site: Site) -> Expression | None:
     return strict(site.name, operands, Type.BOOLEAN, CONTAINMENT[site.name])
 
 
-@form("array")
 def _constructor(args: Arguments, site: Site) -> Expression:
     if not args:
         raise SqlError("42P18", "cannot determine type of empty array", site.location, "write ARRAY[]::integer[]")
@@ -138,7 +132,6 @@ def _json_path(document: Expression, steps: Arguments, site: Site) -> Expression
     return bind_postgres_call("jsonb_extract_path", (document, *path), site)
 
 
-@form("subscript")
 def _subscript(args: Arguments, site: Site) -> Expression:
     if args[0].type is Type.JSONB:
         return _json_path(args[0], args[1:], site)
@@ -147,7 +140,6 @@ def _subscript(args: Arguments, site: Site) -> Expression:
     return _call("subscript", (args[0], *_subscripts(args[1:], site)), result, shapes.subscript, True)
 
 
-@form("slice")
 def _slice(args: Arguments, site: Site) -> Expression:
     array = _subscripted(args[0], site)
     result = TypeInfo(array.type, True, element_declared(array.declared))
@@ -171,7 +163,6 @@ def _set_members(document: Expression, parts: Arguments, site: Site) -> Expressi
     return document
 
 
-@form("set elements")
 def _set_elements(args: Arguments, site: Site) -> Expression:
     """Bind the new value of `a` in `SET a[i] = x, …`, given `a` and the parts that `_assignments` reads."""
     site = replace(site, name="an assignment to an element")
@@ -185,7 +176,6 @@ def _set_elements(args: Arguments, site: Site) -> Expression:
     return _call("set_elements", tuple(parts), TypeInfo(array.type, True, array.declared), shapes.set_elements, False)
 
 
-@form("array_fill")
 def _fill(args: Arguments, site: Site) -> Expression | None:
     if len(args) not in (2, 3) or args[0].type.element or is_untyped(args[0]):
         return None
@@ -193,7 +183,6 @@ def _fill(args: Arguments, site: Site) -> Expression | None:
     return _call("array_fill", (args[0], *dimensions), type_of(args[0]).array.info, shapes.fill, False)
 
 
-@form("array_to_string")
 def _to_string(args: Arguments, site: Site) -> Expression | None:
     """Bind `array_to_string`. It writes elements in their output format, which differs from a cast for two types."""
     if len(args) not in (2, 3):
@@ -207,6 +196,22 @@ def _to_string(args: Arguments, site: Site) -> Expression | None:
     return _call("array_to_string", (map_elements(args[0], element, written), *texts), TEXT, text.join, False)
 
 
-@form("array_to_json")
 def _to_json(args: Arguments, site: Site) -> Expression | None:
     return bind_postgres_call("to_json", (first_array(args, site),), site) if len(args) == 1 else None
+
+
+FUNCTIONS = (
+    in_postgres("string_to_array", "text text text?", "text[]", text.split, nullable=True, strict=False),
+    in_postgres("regexp_match", "text text text?", "text[]", text.first_match, nullable=True),
+    in_postgres("regexp_split_to_array", "text text text?", "text[]", text.split_at_matches),
+    form(_function, *POLYMORPHIC),
+    form(_concatenation, "||"),
+    form(_containment, *CONTAINMENT),
+    form(_constructor, "array"),
+    form(_subscript, "subscript"),
+    form(_slice, "slice"),
+    form(_set_elements, "set elements"),
+    form(_fill, "array_fill"),
+    form(_to_string, "array_to_string"),
+    form(_to_json, "array_to_json"),
+)

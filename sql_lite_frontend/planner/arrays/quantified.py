@@ -7,12 +7,14 @@ from argosy.sql.base.postgres.types import OID_TYPES, named_type
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.arrays.elements import equals_any, quantify
+from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.planner.arrays.operands import computed_once, element_of, map_elements, to_function
 from argosy.sql.planner.binding.calls import COMPARISONS
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import coerce, is_untyped, type_of
 from argosy.sql.planner.postgres.operators import comparable
-from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, form
 
 # An array of up to this many known elements becomes an IN list, which nodes can evaluate and partial indexes can match.
 LIST_ELEMENTS_MAX = 100
@@ -55,7 +57,6 @@ def _membership(value: Expression, array: Expression, site: Site) -> Expression:
     return Operation("= any", operands, Type.BOOLEAN, True, equals_any, strict=False)
 
 
-@form(*(f"{operator} {quantifier}" for operator in OPERATORS for quantifier in ("any", "all")))
 def _quantified(args: Arguments, site: Site) -> Expression:
     name, (operator, quantifier) = site.name, site.name.split()
     site = Site("=" if name == "<> all" else operator, site.location, site.source)
@@ -71,3 +72,8 @@ def _quantified(args: Arguments, site: Site) -> Expression:
     operands = Constant(None, Type.NULL) if is_untyped(value) else value, computed_once(array), *used
     compute = partial(quantify, function, quantifier == "any")
     return Operation(f"{quantifier} {test}", operands, Type.BOOLEAN, True, compute, strict=False)
+
+
+FUNCTIONS = (
+    form(_quantified, *(f"{operator} {quantifier}" for operator in OPERATORS for quantifier in ("any", "all"))),
+)

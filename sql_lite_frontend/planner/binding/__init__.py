@@ -1,6 +1,8 @@
 """The type rules of expressions, which sql_lite_frontend/planner/binder.py applies to the AST.
 
 coercion.py      casts, implicit conversions and comparisons
+registry.py      the registry of a dialect's functions, and the entry of one with type rules of its own
+library.py       the registry of Argosy's dialect
 calls.py         operators and function calls
 branches.py      the conditions under which the branches of CASE and COALESCE are reached
 overloads.py     the choice among the overloads of a function

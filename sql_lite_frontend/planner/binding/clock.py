@@ -19,13 +19,17 @@ from argosy.sql.base.values import micros_to_timestamp
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions import environment as sources
 from argosy.sql.functions.library import sqlite_dates
-from argosy.sql.planner.binding.calls import bind_call
+from argosy.sql.planner.binding.calls import bind_call, bind_overloaded
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, fit_declared, strict, to_result
+from argosy.sql.planner.binding.registry import Arguments, Form, FormBinder, form
+from argosy.sql.planner.binding.site import Site
 
-Arguments = tuple[Expression, ...]
 # Returns the parameter that holds the `Environment`, or raises 42P17 in an expression that must be immutable.
 EnvironmentSource = Callable[[], Expression]
-EnvironmentForm = Callable[[tuple[Expression, ...], EnvironmentSource, int], Expression]
+_CLOCKS: dict[str, Callable[[sources.Environment], float]] = {
+    "statement_timestamp": lambda each: each.statement_time,
+    "clock_timestamp": sources.present_time,
+}
 # The keywords that are calls without parentheses, unless a column has that name.
 CLOCK_KEYWORDS = {
     "current_timestamp": Type.TIMESTAMPTZ,
@@ -46,19 +50,17 @@ def _reading(name: str, seconds: Callable[[Any], float], environment: Environmen
 transaction_time = partial(_reading, "now", attrgetter("transaction_time"))
 
 
-def _clock_form(name: str, sql_type: Type, read: Callable[[EnvironmentSource], Expression]) -> EnvironmentForm:
-    def form(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
-        value = cast(read(environment), sql_type, location)
-        match args:
-            case ():
-                return value
-            case (Constant(places, Type.INTEGER),) if (
-                name in CLOCK_KEYWORDS and sql_type is not Type.DATE and places >= 0
-            ):
-                return fit_declared(value, f"{sql_type}({min(places, FRACTION_PLACES_MAX)})", None)
-        raise SqlError("42883", f"wrong arguments for {name}", location)
-
-    return form
+def bind_clock(args: Arguments, site: Site) -> Expression:
+    """Bind a function or a keyword that reads the clock."""
+    name, sql_type = site.name, CLOCK_KEYWORDS.get(site.name, Type.TIMESTAMPTZ)
+    read = partial(_reading, name, _CLOCKS[name]) if name in _CLOCKS else transaction_time
+    value = cast(read(site.environment), sql_type, site.location)
+    match args:
+        case ():
+            return value
+        case (Constant(places, Type.INTEGER),) if name in CLOCK_KEYWORDS and sql_type is not Type.DATE and places >= 0:
+            return fit_declared(value, f"{sql_type}({min(places, FRACTION_PLACES_MAX)})", None)
+    raise SqlError("42883", f"wrong arguments for {name}", site.location)
 
 
 def is_now(value: Expression) -> bool:
@@ -66,82 +68,73 @@ def is_now(value: Expression) -> bool:
     return isinstance(value, Constant) and value.type is Type.TEXT and value.value.strip().lower() == "now"
 
 
-def _moment(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
+def _moment(args: Arguments, site: Site) -> Expression:
     """Bind a time value and its modifiers to a TIMESTAMP."""
-    value = transaction_time(environment) if not args or is_now(args[0]) else to_result(args[0])
+    value = transaction_time(site.environment) if not args or is_now(args[0]) else to_result(args[0])
     if value.type not in (*TEMPORAL_TYPES, *NUMBER_TYPES, Type.TEXT, Type.ANY, Type.NULL):
-        raise SqlError("42804", f"expected a date, a timestamp, text or a number, not {value.type}", location)
+        raise SqlError("42804", f"expected a date, a timestamp, text or a number, not {value.type}", site.location)
     if value.type in TEMPORAL_TYPES and len(args) < 2:
-        return cast(value, Type.TIMESTAMP, location)
-    modifiers = (assignment_cast(each, Type.TEXT, "a date modifier", location) for each in args[1:])
+        return cast(value, Type.TIMESTAMP, site.location)
+    modifiers = (assignment_cast(each, Type.TEXT, "a date modifier", site.location) for each in args[1:])
     return strict("moment", (value, *modifiers), Type.TIMESTAMP, sqlite_dates.moment)
 
 
-def _sqlite_form(sql_type: Type) -> EnvironmentForm:
-    def form(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
+def _sqlite_form(sql_type: Type) -> FormBinder:
+    def bind(args: Arguments, site: Site) -> Expression:
         if len(args) == 1 and args[0].type in (sql_type, Type.TIMESTAMP, Type.TIMESTAMPTZ):
-            return cast(args[0], sql_type, location)
-        value = _moment(args, environment, location)
+            return cast(args[0], sql_type, site.location)
+        value = _moment(args, site)
         keeps_fraction = (len(args) == 1 and not is_now(args[0])) or any(
             isinstance(each, Constant) and each.value in sqlite_dates.SUBSECOND_MODIFIERS for each in args[1:]
         )
         if not keeps_fraction:
-            value = bind_call("date_trunc", (Constant("second", Type.TEXT), value), location)
-        return cast(value, sql_type, location)
+            value = bind_call("date_trunc", (Constant("second", Type.TEXT), value), site.location)
+        return cast(value, sql_type, site.location)
 
-    return form
-
-
-def _strftime(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
-    return bind_call("strftime", (*args[:1], _moment(args[1:], environment, location)), location)
+    return bind
 
 
-def _julianday(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
-    return strict("julianday", (_moment(args, environment, location),), Type.REAL, sqlite_dates.julianday)
+def _strftime(args: Arguments, site: Site) -> Expression:
+    return bind_overloaded((*args[:1], _moment(args[1:], site)), site)
 
 
-def _unixepoch(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
-    return bind_call("date_part", (Constant("epoch", Type.TEXT), _moment(args, environment, location)), location)
+def _julianday(args: Arguments, site: Site) -> Expression:
+    return strict("julianday", (_moment(args, site),), Type.REAL, sqlite_dates.julianday)
 
 
-def _age(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
-    return bind_call(
-        "age", (cast(transaction_time(environment), Type.DATE, location), *args) if len(args) == 1 else args, location
-    )
+def _unixepoch(args: Arguments, site: Site) -> Expression:
+    return bind_call("date_part", (Constant("epoch", Type.TEXT), _moment(args, site)), site.location)
 
 
-def _random_form(name: str, types: tuple[Type, ...], sql_type: Type, function: Callable[..., Any]) -> EnvironmentForm:
-    def form(args: Arguments, environment: EnvironmentSource, location: int) -> Expression:
+def _age(args: Arguments, site: Site) -> Expression | None:
+    if len(args) != 1:
+        return None
+    return bind_overloaded((cast(transaction_time(site.environment), Type.DATE, site.location), *args), site)
+
+
+def _random(types: tuple[Type, ...], sql_type: Type, function: Callable[..., Any], *names: str) -> Form:
+    def bind(args: Arguments, site: Site) -> Expression:
+        name, location = site.name, site.location
         if len(args) != len(types):
             raise SqlError("42883", f"wrong number of arguments for {name}", location)
         values = tuple(assignment_cast(each, kind, name, location) for each, kind in zip(args, types, strict=True))
         nullable = any(each.nullable for each in values)
-        return Operation(name, (environment(), *values), sql_type, nullable, function, volatile=True)
+        return Operation(name, (site.environment(), *values), sql_type, nullable, function, volatile=True)
 
-    return form
+    return form(bind, *names, volatile=True)
 
 
-CLOCK_FORMS: dict[str, EnvironmentForm] = {
-    **{name: _clock_form(name, sql_type, transaction_time) for name, sql_type in CLOCK_KEYWORDS.items()},
-    **{name: _clock_form(name, Type.TIMESTAMPTZ, transaction_time) for name in ("now", "transaction_timestamp")},
-    **{
-        name: _clock_form(name, Type.TIMESTAMPTZ, partial(_reading, name, seconds))
-        for name, seconds in (
-            ("statement_timestamp", lambda each: each.statement_time),
-            ("clock_timestamp", sources.present_time),
-        )
-    },
-    "date": _sqlite_form(Type.DATE),
-    "time": _sqlite_form(Type.TIME),
-    "datetime": _sqlite_form(Type.TIMESTAMP),
-    "strftime": _strftime,
-    "julianday": _julianday,
-    "unixepoch": _unixepoch,
-    "age": _age,
-    "random": _random_form("random", (), Type.REAL, sources.random_fraction),
-    "randomblob": _random_form("randomblob", (Type.INTEGER,), Type.BLOB, sources.random_blob),
-    **{
-        name: _random_form(name, (), Type.UUID, sources.random_uuid)
-        for name in ("gen_random_uuid", "uuidv4", "uuid_generate_v4")
-    },
-}
+FUNCTIONS = (
+    form(bind_clock, *CLOCK_KEYWORDS, "now", "transaction_timestamp", "statement_timestamp"),
+    form(bind_clock, "clock_timestamp", volatile=True),
+    form(_sqlite_form(Type.DATE), "date"),
+    form(_sqlite_form(Type.TIME), "time"),
+    form(_sqlite_form(Type.TIMESTAMP), "datetime"),
+    form(_strftime, "strftime"),
+    form(_julianday, "julianday"),
+    form(_unixepoch, "unixepoch"),
+    form(_age, "age"),
+    _random((), Type.REAL, sources.random_fraction, "random"),
+    _random((Type.INTEGER,), Type.BLOB, sources.random_blob, "randomblob"),
+    _random((), Type.UUID, sources.random_uuid, "gen_random_uuid", "uuidv4", "uuid_generate_v4"),
+)

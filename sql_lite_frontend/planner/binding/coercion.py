@@ -30,7 +30,6 @@ from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.site import Site, UntypedParameter, postgres_rules
 
-Form = Callable[[tuple[Expression, ...], int], Expression]  # binds a call, given its arguments and its location
 # The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
 _SQLITE_TIME_SOURCES = ("now", "moment")
 INET_ORDER = "inet_order"  # the operation that gives the sort key of an address

@@ -7,11 +7,12 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import NULL
 from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.functions.builtin import OVERLOADS
 from argosy.sql.functions.library import json_paths, json_values
-from argosy.sql.planner.binding.coercion import Form, cast, strict, to_result
+from argosy.sql.planner.binding.coercion import cast, strict, to_result
 from argosy.sql.planner.binding.overloads import bind_overload
-
-Arguments = tuple[Expression, ...]
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 
 
 def _merge_documents(value: Expression) -> Expression:
@@ -30,68 +31,68 @@ def _element(value: Expression) -> Expression:
     return Operation("json_element", (value,), Type.JSON, False, json_values.from_sql, strict=False)
 
 
-def _member(args: Arguments, location: int) -> Expression:
-    parts = cast(args[0], Type.TEXT, location), _element(args[1])
+def _member(args: Arguments, site: Site) -> Expression:
+    parts = cast(args[0], Type.TEXT, site.location), _element(args[1])
     return Operation("json_member", parts, Type.JSON, False, json_values.member, strict=False)
 
 
-def _build(name: str, style: str, brackets: str, args: Arguments, location: int) -> Expression:
+def _build(name: str, style: str, brackets: str, args: Arguments, site: Site) -> Expression:
     if brackets == "[]":
         parts = tuple(map(_element, args))
     elif len(args) % 2:
-        raise SqlError("42883", f"{name} takes pairs of a key and a value", location)
+        raise SqlError("42883", f"{name} takes pairs of a key and a value", site.location)
     else:
-        parts = tuple(_member(args[each : each + 2], location) for each in range(0, len(args), 2))
+        parts = tuple(_member(args[each : each + 2], site) for each in range(0, len(args), 2))
     return strict(name, parts, json_values.STYLES[style][0], partial(json_values.assemble, style, brackets))
 
 
-def _to_json(name: str, sql_type: Type, args: Arguments, location: int) -> Expression:
+def _to_json(name: str, sql_type: Type, args: Arguments, site: Site) -> Expression:
     if len(args) != 1:
-        raise SqlError("42883", f"{name} takes exactly one argument", location)
+        raise SqlError("42883", f"{name} takes exactly one argument", site.location)
     if (document := _merge_documents(args[0])).type in JSON_TYPES:
-        return cast(document, sql_type, location)
+        return cast(document, sql_type, site.location)
     if name == "json_quote":
         return _element(args[0])
-    return cast(strict("to_json", (to_result(args[0]),), Type.JSON, json_values.from_sql), sql_type, location)
+    return cast(strict("to_json", (to_result(args[0]),), Type.JSON, json_values.from_sql), sql_type, site.location)
 
 
-def _set(name: str, insert: bool, replace: bool, args: Arguments, location: int) -> Expression:
+def _set(name: str, insert: bool, replace: bool, args: Arguments, site: Site) -> Expression:
     if len(args) % 2 == 0:
-        raise SqlError("42883", f"{name} takes a JSON value, and then pairs of a path and a value", location)
+        raise SqlError("42883", f"{name} takes a JSON value, and then pairs of a path and a value", site.location)
     parts = tuple(
-        _element(each) if i and i % 2 == 0 else cast(each, Type.TEXT, location) for i, each in enumerate(args)
+        _element(each) if i and i % 2 == 0 else cast(each, Type.TEXT, site.location) for i, each in enumerate(args)
     )
     return strict(name, parts, Type.JSON, partial(json_values.sqlite_set, insert, replace))
 
 
-def _double_arrow(args: Arguments, location: int) -> Expression:
+def _double_arrow(args: Arguments, site: Site) -> Expression:
     """Bind `->>`. It gives TEXT as in PostgreSQL, except in SQLite's uses: on TEXT, or with a `$` path."""
     document, step = args
     has_path = isinstance(step, Constant) and step.type is Type.TEXT and json_paths.is_sqlite_path(step.value)
     if has_path or document.type in (Type.TEXT, Type.ANY):
-        bound = bind_overload("json_value", json_values.SQLITE_ARROW, args, location)
+        bound = bind_overload("json_value", json_values.SQLITE_ARROW, args, site.location)
     else:
-        bound = bind_overload("->>", json_values.FUNCTIONS["->>"], args, location)
+        bound = bind_overload("->>", OVERLOADS["->>"], args, site.location)
     if bound is None:
-        raise SqlError("42804", f"operator ->> cannot be applied to {document.type} and {step.type}", location)
+        raise SqlError("42804", f"operator ->> cannot be applied to {document.type} and {step.type}", site.location)
     return bound
 
 
-JSON_FORMS: dict[str, Form] = {
-    "->>": _double_arrow,
-    "json_element": lambda args, _: _element(args[0]),
-    "json_member": _member,
-    **{
-        name: partial(_build, name, style, brackets)
+FUNCTIONS = (
+    form(_double_arrow, "->>"),
+    form(lambda args, _: _element(args[0]), "json_element", internal=True),
+    form(_member, "json_member", internal=True),
+    *(
+        form(partial(_build, name, style, brackets), name)
         for style, prefix in (("json", "json_build"), ("jsonb", "jsonb_build"), ("sqlite", "json"))
         for name, brackets in ((f"{prefix}_array", "[]"), (f"{prefix}_object", "{}"))
-    },
-    **{
-        name: partial(_to_json, name, sql_type)
+    ),
+    *(
+        form(partial(_to_json, name, sql_type), name)
         for name, sql_type in (("to_json", Type.JSON), ("to_jsonb", Type.JSONB), ("json_quote", Type.JSON))
-    },
-    **{
-        name: partial(_set, name, name != "json_replace", name != "json_insert")
+    ),
+    *(
+        form(partial(_set, name, name != "json_replace", name != "json_insert"), name)
         for name in ("json_set", "json_insert", "json_replace")
-    },
-}
+    ),
+)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEXT_FORM_TYPES, Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation
-from argosy.sql.functions.signature import Signature
+from argosy.sql.functions.registry import Overload
 from argosy.sql.planner.binding.coercion import adapt_literal, can_read, cast, is_text_literal
 
 # The types that a value converts to as an argument, at the cost of their position. Widening a number is free.
@@ -42,24 +42,25 @@ def _cost(argument: Expression, expected: Type) -> int | None:
 
 
 def bind_overload(
-    name: str, signatures: Sequence[Signature], args: Sequence[Expression], location: int
+    name: str, overloads: Sequence[Overload], args: Sequence[Expression], location: int
 ) -> Operation | None:
     """Bind a call of the first overload whose arguments need the least conversion. Returns None if none fits."""
-    best: tuple[int, Signature, tuple[Type, ...]] | None = None
-    for signature in signatures:
-        if (types := signature.expected_types(len(args))) is None:
+    best: tuple[int, Overload, tuple[Type, ...]] | None = None
+    for overload in overloads:
+        if (types := overload.expected(overload.argument_types, len(args))) is None:
             continue
         costs = [each for each in map(_cost, args, types) if each is not None]
         if len(costs) == len(args) and (best is None or sum(costs) < best[0]):
-            best = sum(costs), signature, types
+            best = sum(costs), overload, types
             if not best[0]:
                 break
     if best is None:
         return None
-    _, signature, types = best
+    _, overload, types = best
     arguments = tuple(
         each if each.type is Type.NULL else cast(adapt_literal(each, expected) or each, expected, location)
         for each, expected in zip(args, types, strict=True)
     )
-    nullable = signature.nullable or any(each.nullable for each in arguments)
-    return Operation(name, arguments, signature.return_type, nullable, signature.compute)
+    function = overload.function
+    nullable = function.nullable or any(each.nullable for each in arguments)
+    return Operation(name, arguments, overload.return_type, nullable, function.compute, strict=function.strict)

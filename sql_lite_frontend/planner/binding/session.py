@@ -7,6 +7,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.environment import Environment
 from argosy.sql.planner.binding.coercion import assignment_cast
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 
 
 class _Signature(NamedTuple):
@@ -16,26 +18,25 @@ class _Signature(NamedTuple):
     result: Type
     optional: int = 0
     nullable: bool = False
+    has_effect: bool = False
+    is_stable: bool = False  # It has one value throughout a statement, so it can narrow a scan.
 
 
 SESSION_FUNCTIONS = {
-    "nextval": _Signature((Type.TEXT,), Type.INTEGER),
+    "nextval": _Signature((Type.TEXT,), Type.INTEGER, has_effect=True),
     "currval": _Signature((Type.TEXT,), Type.INTEGER),
-    "setval": _Signature((Type.TEXT, Type.INTEGER, Type.BOOLEAN), Type.INTEGER, optional=1),
+    "setval": _Signature((Type.TEXT, Type.INTEGER, Type.BOOLEAN), Type.INTEGER, optional=1, has_effect=True),
     "lastval": _Signature((), Type.INTEGER),
-    "last_insert_rowid": _Signature((), Type.INTEGER),
-    "pg_get_serial_sequence": _Signature((Type.TEXT, Type.TEXT), Type.TEXT, nullable=True),
-    "set_config": _Signature((Type.TEXT, Type.TEXT, Type.BOOLEAN), Type.TEXT),
+    "last_insert_rowid": _Signature((), Type.INTEGER, is_stable=True),
+    "pg_get_serial_sequence": _Signature((Type.TEXT, Type.TEXT), Type.TEXT, nullable=True, is_stable=True),
+    "set_config": _Signature((Type.TEXT, Type.TEXT, Type.BOOLEAN), Type.TEXT, has_effect=True),
     "current_setting": _Signature((Type.TEXT, Type.BOOLEAN), Type.TEXT, optional=1, nullable=True),
 }
-# These have one value throughout a statement, so they can narrow a scan.
-STABLE_FUNCTIONS = ("last_insert_rowid", "pg_get_serial_sequence")
 
 
-def bind_session_function(
-    name: str, args: tuple[Expression, ...], environment: Expression, location: int
-) -> Expression:
+def bind_session_function(args: Arguments, site: Site) -> Expression:
     """Bind a call of one of SESSION_FUNCTIONS. Raises 42883 or 42804."""
+    name, location, environment = site.name, site.location, site.environment()
     signature = SESSION_FUNCTIONS[name]
     types = signature.arguments
     if not len(types) - signature.optional <= len(args) <= len(types):
@@ -49,5 +50,18 @@ def bind_session_function(
         return context.session(name, *values)
 
     nullable = signature.nullable or any(each.nullable for each in arguments)
-    volatile = name not in STABLE_FUNCTIONS
-    return Operation(name, (environment, *arguments), signature.result, nullable, call, volatile=volatile)
+    return Operation(
+        name, (environment, *arguments), signature.result, nullable, call, volatile=not signature.is_stable
+    )
+
+
+def call_system_function(name: str, strict_count: int, environment: Environment, *values: Any) -> Any:
+    """Evaluate a call in the session. It is NULL if one of the first `strict_count` values is."""
+    if environment.session is None:  # This is a default that an action or a schema change evaluates.
+        raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
+    return None if None in values[:strict_count] else environment.session("system_function", name, *values)
+
+
+FUNCTIONS = tuple(
+    form(bind_session_function, name, volatile=each.has_effect) for name, each in SESSION_FUNCTIONS.items()
+)

@@ -9,7 +9,7 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation
-from argosy.sql.functions.signature import check_text_length
+from argosy.sql.functions.limits import check_text_length
 from argosy.sql.parser import ast
 from argosy.sql.planner.system.nodes import ImplicitField
 

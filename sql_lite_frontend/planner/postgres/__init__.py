@@ -1,6 +1,5 @@
 """The type rules of PostgreSQL's dialect. The binder imports this package when it meets the first such expression.
 
-registry.py      the registries of special forms and of casts
 casts.py         casts, unknown literals and parameters, and the common type of several values
 calls.py         calls of functions and operators
 operators.py     comparisons, conditions and the choice among values
@@ -9,5 +8,5 @@ enums.py         the functions of enum types
 forms.py         functions that take values of any type, and the clock
 connection.py    the functions that sleep or take advisory locks
 aggregates.py    the arguments and result types of aggregates
-library.py       the binder's entry point, which loads all functions
+library.py       the binder's entry point, and the registry of all functions
 """

@@ -24,12 +24,14 @@ from argosy.sql.functions.postgres.aggregates import (
     join_bytes,
     join_members,
 )
+from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, PERCENTILES, REGRESSIONS
 from argosy.sql.planner.binding.coercion import strict, to_client_type
+from argosy.sql.planner.binding.registry import Arguments
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
 from argosy.sql.planner.postgres.ordering import from_sort_order, in_sort_order
-from argosy.sql.planner.postgres.registry import Arguments, Mode, Site
 
 # Registers an aggregate and returns the field of its result. It takes the name, the input and the `TypeInfo` of the
 # result, and optionally `separator` and `accumulator`, as in `plan.Aggregate`.

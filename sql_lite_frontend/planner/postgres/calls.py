@@ -1,38 +1,51 @@
 """Binding of PostgreSQL's functions and operators."""
 
+from collections.abc import Sequence
+from functools import lru_cache
+
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import TYPES_BY_NAME
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
-from argosy.sql.functions.postgres.conversions import find_conversion
-from argosy.sql.functions.postgres.registry import ANY, FUNCTIONS, best_overloads
+from argosy.sql.functions.postgres.conversions import Mode, find_conversion
+from argosy.sql.functions.postgres.overloads import ANY, Candidate, Types, best_overloads
 from argosy.sql.planner.binding.coercion import to_client_type
+from argosy.sql.planner.binding.registry import Arguments, form, functions_of
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.casts import coerce, implicit, is_untyped, resolve_unknown, type_of
-from argosy.sql.planner.postgres.registry import FORMS, Arguments, Mode, Site
 
 
 def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
     """Bind a function or an operator on bound arguments. Raises 42883 or 42725."""
     site = site if site.name == name else Site(name, site.location, site.source)
     args = tuple(to_client_type(each) if each.type in (Type.ANY, Type.EXACT_REAL) else each for each in args)
-    for bind in FORMS.get(name, ()):
-        if (bound := bind(args, site)) is not None:
-            return bound
-    bound = bind_overloaded(args, site) or _session_function(args, site) or _cast_function(args, site)
+    bound = (
+        functions_of(Dialect.POSTGRES).bind_form(args, site)
+        or bind_overloaded(args, site)
+        or _cast_function(args, site)
+    )
     if bound is None:
         raise undefined_call(args, site)
     return bound
 
 
+@lru_cache(4096)
+def _candidates(name: str, actual: Types) -> Sequence[Candidate]:
+    return best_overloads(name, functions_of(Dialect.POSTGRES).overloads[name], actual)
+
+
 def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
     """Bind the overload of `site.name` that fits best, or return None if none fits. Raises 42725."""
-    candidates = best_overloads(site.name, tuple(map(type_of, args))) if site.name in FUNCTIONS else ()
-    if not candidates:
+    if site.name not in functions_of(Dialect.POSTGRES).overloads:
+        return None
+    if not (candidates := _candidates(site.name, tuple(map(type_of, args)))):
         return None
     if len(candidates) > 1:
         raise _call_error("42725", "is not unique", args, site)
-    ((function, types),) = candidates
+    ((overload, types),) = candidates
+    function, result = overload.function, overload.result.info
     arguments = tuple(
         resolve_unknown(each) if kind is ANY else implicit(each, kind, site)
         for each, kind in zip(args, types, strict=True)
@@ -40,9 +53,8 @@ def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
     nullable = function.nullable or any(each.nullable for each in arguments)
     if function.context:
         arguments = (site.zone() if function.context == "zone" else site.environment(), *arguments)
-    result = function.result.info
     return Operation(
-        function.label,
+        function.label or site.name,
         arguments,
         result.type,
         nullable,
@@ -54,12 +66,12 @@ def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
 
 
 def _session_function(args: Arguments, site: Site) -> Expression | None:
-    signature = SESSION_FUNCTIONS.get(site.name)
-    if signature is None or site.name == "last_insert_rowid" or len(args) > len(signature.arguments):
-        return None
+    signature = SESSION_FUNCTIONS[site.name]
+    if (bound := bind_overloaded(args, site)) is not None or len(args) > len(signature.arguments):
+        return bound
     targets = map(TypeInfo, signature.arguments)
     values = tuple(coerce(each, target, Mode.ASSIGNMENT, site) for each, target in zip(args, targets, strict=False))
-    return bind_session_function(site.name, values, site.environment(), site.location)
+    return bind_session_function(values, site)
 
 
 def _cast_function(args: Arguments, site: Site) -> Expression | None:
@@ -84,3 +96,10 @@ def _call_error(state: str, problem: str, args: Arguments, site: Site) -> SqlErr
     else:
         message = f"operator {problem}: " + " ".join((*types[:-1], name, types[-1]))
     return SqlError(state, message, site.location, "check the name and the arguments; explicit casts may be needed")
+
+
+FUNCTIONS = tuple(
+    form(_session_function, name, volatile=each.has_effect)
+    for name, each in SESSION_FUNCTIONS.items()
+    if name != "last_insert_rowid"
+)

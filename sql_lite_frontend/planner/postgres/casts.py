@@ -7,6 +7,7 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.declared import padded_length
 from argosy.sql.base.enums import type_label
 from argosy.sql.base.errors import SqlError
@@ -14,9 +15,11 @@ from argosy.sql.base.postgres import dates
 from argosy.sql.base.postgres.fitting import postgres_fit
 from argosy.sql.base.postgres.numbers import fit_precision, read_numeric
 from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type, pg_type_of
+from argosy.sql.base.system.signatures import REG_TYPES
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.base.values import normalize_numeric, too_many_digits
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
+from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.postgres.conversions import (
     Conversion,
     Mode,
@@ -27,8 +30,8 @@ from argosy.sql.functions.postgres.conversions import (
 )
 from argosy.sql.planner.binding.clock import transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, strict, to_client_type, to_result
+from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site, UntypedParameter
-from argosy.sql.planner.postgres.registry import CAST_RULES
 
 TEXT, BOOLEAN = TypeInfo(Type.TEXT, True), TypeInfo(Type.BOOLEAN, True)
 _ROUNDED = "rounded_literal"
@@ -141,9 +144,8 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
         # A client sends the name of an object for a reg* type, and only the statement can look that up.
         is_name = (kind.element or kind) in OID_TYPES and (kind.element or kind).name != "oid"
         value = _infer(value, named_type("text[]" if kind.element else "text").info if is_name else kind.info, site)
-    for rule in CAST_RULES:
-        if (converted := rule(value, target, mode, site)) is not None:
-            return converted
+    if (converted := _to_alias_type(value, target, mode, site)) is not None:
+        return converted
     if value.type is Type.NULL or (isinstance(value, Constant) and value.value is None and is_untyped(value)):
         return Constant(None, target.type, target.declared)
     value = to_client_type(value) if value.type in (Type.ANY, Type.EXACT_REAL) else value
@@ -237,3 +239,31 @@ def unify(values: Sequence[Expression], site: Site) -> tuple[tuple[Expression, .
     if len(modifiers) == 1 and padded_length(declared := modifiers.pop()):  # A NULL needs no padding.
         target = target._replace(declared=declared)
     return tuple(coerce(each, target, Mode.IMPLICIT, site) for each in values), target
+
+
+def _cast_elements(name: str, environment: Environment, values: Array) -> Array:
+    return values.map(partial(call_system_function, name, 1, environment))
+
+
+def _to_alias_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression | None:
+    """Bind a cast from a name or an OID to a reg* type, or to an array of one. The result knows both."""
+    kind = pg_type_of(target)
+    name = (kind.element or kind).name
+    if name not in REG_TYPES or value.type is Type.NULL or pg_type_of(value) is kind:
+        return None
+    source = pg_type_of(value)
+    conversion = find_conversion(source, kind)
+    if not is_untyped(value) and (conversion is None or conversion.mode > mode):
+        return None
+    is_number = (source.element or source) in OID_TYPES or (source.element or source).type is Type.INTEGER
+    plain = named_type("oid" if is_number else "text")
+    argument = bare(coerce(value, (plain.array if kind.element else plain).info, Mode.EXPLICIT, site))
+    function = partial(_cast_elements, name) if kind.element else partial(call_system_function, name, 1)
+    return Operation(
+        name,
+        (site.environment(session=True), argument),
+        target.type,
+        argument.nullable,
+        function,
+        declared=kind.declared,
+    )

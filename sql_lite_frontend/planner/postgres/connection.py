@@ -5,7 +5,9 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.functions.environment import Environment
-from argosy.sql.planner.postgres.registry import Arguments, Site, define, form
+from argosy.sql.functions.registry import in_postgres
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 
 _LOCK_FUNCTIONS = {
     "pg_advisory_lock": "void",
@@ -32,28 +34,34 @@ def _refuse_signal(name: str, *_: Any) -> bool:
     raise SqlError("0A000", f"{name} is not supported", hint="cancel or close the connection from its client")
 
 
-# Before DROP DATABASE, tools call these for the other sessions in pg_stat_activity, which shows none.
-for _name in ("pg_cancel_backend", "pg_terminate_backend"):
-    define(_name, "int4", "bool", partial(_refuse_signal, _name), volatile=True)
-for _name, _arguments, _result in _SIGNATURES:
-    define(_name, _arguments, _result, partial(_call, _name), volatile=True, context="environment")
-# It is not strict, because a NULL value resets the setting.
-define(
-    "set_config",
-    "text text bool",
-    "text",
-    partial(_call, "set_config"),
-    strict=False,
-    volatile=True,
-    context="environment",
-)
-
-
-@form("set_config", *dict.fromkeys(name for name, _, _ in _SIGNATURES))
 def _request_session(_: Arguments, site: Site) -> None:
     site.environment(session=True)
 
 
-@form(*(f"{name}_shared" for name in _LOCK_FUNCTIONS))
 def _refuse_shared(_: Arguments, site: Site) -> None:
     raise SqlError("0A000", "shared advisory locks are not supported", site.location, "use an exclusive lock")
+
+
+FUNCTIONS = (
+    # Before DROP DATABASE, tools call these for the other sessions in pg_stat_activity, which shows none.
+    *(
+        in_postgres(name, "int4", "bool", partial(_refuse_signal, name), volatile=True)
+        for name in ("pg_cancel_backend", "pg_terminate_backend")
+    ),
+    *(
+        in_postgres(name, arguments, result, partial(_call, name), volatile=True, context="environment")
+        for name, arguments, result in _SIGNATURES
+    ),
+    # It is not strict, because a NULL value resets the setting.
+    in_postgres(
+        "set_config",
+        "text text bool",
+        "text",
+        partial(_call, "set_config"),
+        strict=False,
+        volatile=True,
+        context="environment",
+    ),
+    form(_request_session, "set_config", *dict.fromkeys(name for name, _, _ in _SIGNATURES)),
+    form(_refuse_shared, *(f"{name}_shared" for name in _LOCK_FUNCTIONS)),
+)

@@ -9,8 +9,9 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.parser import ast
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.casts import unify
-from argosy.sql.planner.postgres.registry import Arguments, Site, form
 
 
 def resolve_from_columns(node: ast.Cast, columns: Iterable[Expression]) -> ast.Cast:
@@ -26,7 +27,6 @@ def _has_enum(args: Arguments) -> bool:
     return any(is_enum(each.declared) for each in args)
 
 
-@form("enum_first", "enum_last", "enum_range")
 def _labels(args: Arguments, site: Site) -> Expression | None:
     """Bind a function that lists labels. With one argument, only its type matters."""
     if not _has_enum(args) or len(args) > 1 + (site.name == "enum_range") or any(each.type.element for each in args):
@@ -48,3 +48,6 @@ def _labels(args: Arguments, site: Site) -> Expression | None:
         return Operation(name, values, Type.TEXT, False, end, strict=False, declared=declared)
     compute = between if len(values) == 2 else lambda _: Array(labels)
     return Operation(name, values, Type.TEXT_ARRAY, False, compute, strict=False, declared=declared)
+
+
+FUNCTIONS = (form(_labels, "enum_first", "enum_last", "enum_range"),)

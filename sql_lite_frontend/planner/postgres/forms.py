@@ -17,10 +17,13 @@ from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
 from argosy.sql.functions.library import json_values, text
 from argosy.sql.functions.postgres import documents, strings
+from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_source
-from argosy.sql.planner.binding.clock import CLOCK_FORMS, CLOCK_KEYWORDS, transaction_time
+from argosy.sql.planner.binding.clock import CLOCK_KEYWORDS, bind_clock, transaction_time
 from argosy.sql.planner.binding.coercion import strict
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.aggregates import FRACTIONS_PAIR
 from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import (
@@ -34,7 +37,6 @@ from argosy.sql.planner.postgres.casts import (
 )
 from argosy.sql.planner.postgres.operators import padded
 from argosy.sql.planner.postgres.ordering import in_sort_order
-from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, form
 from argosy.sql.storage.key_encoding import encode_tuple
 
 
@@ -56,12 +58,10 @@ def _is_text(value: Expression) -> bool:
     return is_untyped(value) or value.type is Type.TEXT
 
 
-@form("concat")
 def _concat(args: Arguments, site: Site) -> Expression | None:
     return _with_outputs((Constant("", Type.TEXT), *args), site) if args else None
 
 
-@form("concat_ws", "format")
 def _with_outputs(args: Arguments, site: Site) -> Expression | None:
     if len(args) < 1 + (site.name == "concat_ws") or not _is_text(args[0]):
         return None
@@ -70,7 +70,6 @@ def _with_outputs(args: Arguments, site: Site) -> Expression | None:
     return Operation(site.name, parts, Type.TEXT, parts[0].nullable, compute, strict=False)
 
 
-@form("quote_literal", "quote_nullable")
 def _quote(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 1:
         return None
@@ -80,12 +79,10 @@ def _quote(args: Arguments, site: Site) -> Expression | None:
     return Operation(site.name, (value,), Type.TEXT, False, strings.quote_nullable, strict=False)
 
 
-@form("octet_length")
 def _octet_length(args: Arguments, site: Site) -> Expression | None:
     return bind_overloaded((padded(args[0]),), site) if len(args) == 1 and padded_length(args[0].declared) else None
 
 
-@form("num_nulls", "num_nonnulls")
 def _count_nulls(args: Arguments, site: Site) -> Expression | None:
     def count(*values: Any) -> int:
         return sum((each is None) is (site.name == "num_nulls") for each in values)
@@ -94,7 +91,6 @@ def _count_nulls(args: Arguments, site: Site) -> Expression | None:
     return Operation(site.name, values, Type.INTEGER, False, count, strict=False, declared="INT4") if args else None
 
 
-@form("pg_typeof")
 def _pg_typeof(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 1:
         return None
@@ -104,7 +100,6 @@ def _pg_typeof(args: Arguments, site: Site) -> Expression | None:
     return Operation(site.name, arguments, Type.INTEGER, False, lambda *_: name, strict=False, declared="REGTYPE")
 
 
-@form("pair")
 def _pair(args: Arguments, site: Site) -> Expression:
     """Bind the input of an aggregate of a value and a number. A percentile can also take an array of numbers."""
     name, kind = (FRACTIONS_PAIR, "float8[]") if args[1].type.element else ("pair", "float8")
@@ -112,7 +107,6 @@ def _pair(args: Arguments, site: Site) -> Expression:
     return replace(strict(name, (value, number), value.type, lambda *both: both), declared=value.declared)
 
 
-@form("row_key")
 def _row_key(args: Arguments, _: Site) -> Expression:
     """Bind the row in `count(DISTINCT (a, b))`, as bytes that are equal for equal rows."""
     values = tuple(in_sort_order(resolve_unknown(each)) for each in args)
@@ -123,7 +117,6 @@ def _encode_row(*values: Any) -> bytes:
     return encode_tuple(int(each) if isinstance(each, NamedOid) else each for each in values)
 
 
-@form("pg_input_is_valid")
 def _input_is_valid(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 2 or not all(map(_is_text, args)):
         return None
@@ -158,13 +151,11 @@ def _element(value: Expression, site: Site) -> Expression:
     return Operation("coalesce", (_to_json(value, site), Constant(json_text.NULL, Type.JSON)), Type.JSON, False)
 
 
-@form("json_element")
 def _json_element(args: Arguments, site: Site) -> Expression:
     """Bind the input of a JSON aggregate. NULL becomes empty text, so that DISTINCT can tell it from JSON's null."""
     return Operation("coalesce", (_to_json(args[0], site), Constant("", Type.JSON)), Type.JSON, False)
 
 
-@form("json_member")
 def _member(args: Arguments, site: Site) -> Expression:
     if args[0].type in JSON_TYPES or args[0].type.element:
         raise SqlError("22023", "key value must be scalar, not array, composite, or json", site.location)
@@ -172,7 +163,6 @@ def _member(args: Arguments, site: Site) -> Expression:
     return Operation("json_member", parts, Type.JSON, False, documents.member, strict=False)
 
 
-@form("to_json", "to_jsonb", "array_to_json")
 def _convert_to_json(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 1 or (site.name == "array_to_json" and not args[0].type.element):
         return None
@@ -180,7 +170,6 @@ def _convert_to_json(args: Arguments, site: Site) -> Expression | None:
     return coerce(_to_json(args[0], site), target, Mode.EXPLICIT, site)
 
 
-@form("json_build_array", "jsonb_build_array", "json_build_object", "jsonb_build_object")
 def _build(args: Arguments, site: Site) -> Expression:
     style, _, shape = site.name.split("_")
     if shape == "array":
@@ -197,12 +186,10 @@ def _build(args: Arguments, site: Site) -> Expression:
 # -- time ----------------------------------------------------------------------------------------------------------
 
 
-@form("now", "transaction_timestamp", "statement_timestamp", "clock_timestamp")
 def _now(args: Arguments, site: Site) -> Expression | None:
-    return None if args else CLOCK_FORMS[site.name]((), site.environment, site.location)
+    return None if args else bind_clock(args, site)
 
 
-@form(*CLOCK_KEYWORDS)
 def _clock_keyword(args: Arguments, site: Site) -> Expression | None:
     kind, declared = CLOCK_KEYWORDS[site.name], ""
     if args:
@@ -212,14 +199,12 @@ def _clock_keyword(args: Arguments, site: Site) -> Expression | None:
     return coerce(transaction_time(site.environment), TypeInfo(kind, True, declared), Mode.EXPLICIT, site)
 
 
-@form("age")
 def _age(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 1 or args[0].type not in TEMPORAL_TYPES:
         return None
     return bind_overloaded((bind_postgres_call("current_date", (), site), args[0]), site)
 
 
-@form("overlaps")
 def _overlaps(args: Arguments, site: Site) -> Expression | None:
     """Bind OVERLAPS, in which an interval can stand for the end of a period."""
     if len(args) != 4:
@@ -235,3 +220,25 @@ def _overlaps(args: Arguments, site: Site) -> Expression | None:
         return bound
 
     return evaluate_once(args[0], lambda first: evaluate_once(args[2], partial(build, first)), -1)
+
+
+FUNCTIONS = (
+    form(_concat, "concat"),
+    form(_with_outputs, "concat_ws", "format"),
+    form(_quote, "quote_literal", "quote_nullable"),
+    form(_octet_length, "octet_length"),
+    form(_count_nulls, "num_nulls", "num_nonnulls"),
+    form(_pg_typeof, "pg_typeof"),
+    form(_pair, "pair"),
+    form(_row_key, "row_key"),
+    form(_input_is_valid, "pg_input_is_valid"),
+    form(_json_element, "json_element"),
+    form(_member, "json_member"),
+    form(_convert_to_json, "to_json", "to_jsonb", "array_to_json"),
+    form(_build, "json_build_array", "jsonb_build_array", "json_build_object", "jsonb_build_object"),
+    form(_now, "now", "transaction_timestamp", "statement_timestamp"),
+    form(_now, "clock_timestamp", volatile=True),
+    form(_clock_keyword, *CLOCK_KEYWORDS),
+    form(_age, "age"),
+    form(_overlaps, "overlaps"),
+)

@@ -1,7 +1,9 @@
-"""The binder's entry point for PostgreSQL's dialect. Importing it registers all functions, operators and casts."""
+"""The binder's entry point for PostgreSQL's dialect."""
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.enums import is_reference
 from argosy.sql.expression.nodes import Expression
+from argosy.sql.functions import builtin
 from argosy.sql.functions.postgres import (
     documents,
     extensions,
@@ -13,18 +15,19 @@ from argosy.sql.functions.postgres import (
     templates,
     times,
 )
+from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.parser import ast
 from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import calls as array_calls
 from argosy.sql.planner.arrays import quantified
 from argosy.sql.planner.binder import Binder
-from argosy.sql.planner.postgres import connection, enums, forms, operators
+from argosy.sql.planner.binding.registry import Registry
+from argosy.sql.planner.postgres import calls, connection, enums, forms, operators
 from argosy.sql.planner.postgres.aggregates import bind_aggregate
 from argosy.sql.planner.postgres.calls import bind_postgres_call
 from argosy.sql.planner.postgres.casts import coerce_to_declared, unify
 from argosy.sql.planner.postgres.operators import comparable
 from argosy.sql.planner.postgres.ordering import in_sort_order
-from argosy.sql.planner.postgres.registry import Mode
 from argosy.sql.planner.sets import functions as set_functions
 from argosy.sql.planner.sets import records
 from argosy.sql.planner.system import calls as system_calls
@@ -32,7 +35,7 @@ from argosy.sql.planner.system import sets as system_sets
 from argosy.sql.planner.system.tables import system_scan
 
 __all__ = [
-    "LIBRARIES",
+    "REGISTRY",
     "Mode",
     "bind_aggregate",
     "bind_call",
@@ -45,29 +48,13 @@ __all__ = [
     "unify",
 ]
 
-# The modules that register something.
-LIBRARIES = (
-    array_aggregate,
-    array_calls,
-    quantified,
-    records,
-    set_functions,
-    system_calls,
-    system_sets,
-    documents,
-    patterns,
-    fields,
-    hashing,
-    mathematics,
-    templates,
-    strings,
-    times,
-    forms,
-    connection,
-    extensions,
-    operators,
-    enums,
-)
+# The forms of an earlier module see a call first.
+_MODULES = (
+    builtin, documents, extensions, fields, hashing, mathematics, patterns, strings, templates, times,
+    system_calls, system_sets, set_functions, records, connection, enums, forms,
+    array_aggregate, array_calls, quantified, operators, calls,
+)  # fmt: skip
+REGISTRY = Registry(Dialect.POSTGRES, [each for module in _MODULES for each in module.FUNCTIONS])
 
 
 def bind_call(node: ast.Call, binder: Binder) -> Expression:

@@ -15,13 +15,15 @@ from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import CASTS, ilike, like
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
+from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.planner.binding.calls import COMPARISONS, membership
 from argosy.sql.planner.binding.coercion import strict, to_client_type, to_result
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.postgres.casts import resolve_unknown as typed
 from argosy.sql.planner.postgres.ordering import from_sort_order, in_sort_order
-from argosy.sql.planner.postgres.registry import Arguments, Mode, Site, form
 
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))
 _ZONE_MARGIN = timedelta(days=1)  # No time zone is further from UTC.
@@ -83,7 +85,6 @@ def _widen(kind: Type, margin: timedelta, value: date) -> Any:
     return moment.replace(tzinfo=UTC) if kind is Type.TIMESTAMPTZ else CASTS[kind](moment)
 
 
-@form(*COMPARISONS)
 def _comparison(args: Arguments, site: Site) -> Expression | None:
     """Bind a comparison. If it has to convert a date or timestamp column, wider bounds on the column itself follow."""
     if len(args) != 2:
@@ -102,7 +103,6 @@ def _comparison(args: Arguments, site: Site) -> Expression | None:
     return nodes.conjoin(*parts)
 
 
-@form("distinct_from")
 def _distinct_from(args: Arguments, site: Site) -> Expression:
     return _compare("distinct_from", *comparable(args[0], args[1], site))
 
@@ -123,7 +123,6 @@ def _with_common_items(args: Arguments, site: Site) -> Arguments:
     return args
 
 
-@form("in")
 def _in(args: Arguments, site: Site) -> Expression:
     args = _with_common_items(args, site)
     if any(map(is_untyped, args)) and not all(map(is_untyped, args[1:])):
@@ -142,19 +141,16 @@ def condition(value: Expression, site: Site) -> Expression:
     return coerce(value, BOOLEAN, Mode.IMPLICIT, replace(site, name=site.name.upper().replace("_", " ")))
 
 
-@form("and", "or", "not", "is_true", "is_false")
 def _logic(args: Arguments, site: Site) -> Expression:
     values = tuple(condition(each, site) for each in args)
     return Operation(site.name, values, Type.BOOLEAN, "_" not in site.name and any(each.nullable for each in values))
 
 
-@form("is_null")
 def _is_null(args: Arguments, site: Site) -> Expression:
     """Bind IS NULL. It leaves the type of a parameter open, as in `$1 IS NULL OR id = $1`."""
     return Operation("is_null", (bare(args[0]),), Type.BOOLEAN, False)
 
 
-@form("case")
 def _case(args: Arguments, site: Site) -> Expression:
     conditions = [condition(each, replace(site, name="case/when")) for each in args[:-1:2]]
     (default, *values), result = unify((args[-1], *args[1::2]), replace(site, name="CASE"))
@@ -163,7 +159,6 @@ def _case(args: Arguments, site: Site) -> Expression:
     return Operation("case", parts, result.type, nullable, declared=result.declared)
 
 
-@form("coalesce")
 def _coalesce(args: Arguments, site: Site) -> Expression | None:
     if not args:
         return None
@@ -171,7 +166,6 @@ def _coalesce(args: Arguments, site: Site) -> Expression | None:
     return Operation("coalesce", values, result.type, all(each.nullable for each in values), declared=result.declared)
 
 
-@form("nullif")
 def _nullif(args: Arguments, site: Site) -> Expression | None:
     if len(args) != 2:
         return None
@@ -193,7 +187,6 @@ def _choose(pick: Callable[..., Any], *values: Any) -> Any:
     return pick((each for each in values if each is not None), default=None)
 
 
-@form("least", "greatest")
 def _extreme(args: Arguments, site: Site) -> Expression | None:
     """Bind LEAST or GREATEST, which ignore NULL."""
     if not args:
@@ -215,7 +208,6 @@ def padded(value: Expression) -> Expression:
     return to_result(value) if padded_length(value.declared) else typed(value)
 
 
-@form("like", "ilike", "~~", "~~*", "!~~", "!~~*")
 def _like(args: Arguments, site: Site) -> Expression | None:
     """Bind LIKE, whose escape character is the backslash. A constant pattern without one can narrow a scan."""
     name = "ilike" if site.name == "ilike" or site.name.endswith("*") else "like"
@@ -235,13 +227,11 @@ def _like(args: Arguments, site: Site) -> Expression | None:
     return Operation("not", (bound,), Type.BOOLEAN, bound.nullable) if bound and site.name[0] == "!" else bound
 
 
-@form("~", "~*", "!~", "!~*")
 def _match(args: Arguments, site: Site) -> Expression | None:
     is_padded = len(args) == 2 and padded_length(args[0].declared)
     return bind_overloaded((padded(args[0]), args[1]), site) if is_padded else None
 
 
-@form("||")
 def _concatenate(args: Arguments, site: Site) -> Expression | None:
     """Bind `||`, which converts its other operand to text if one is a string."""
     if len(args) != 2 or any(each.type.element for each in args):
@@ -250,3 +240,19 @@ def _concatenate(args: Arguments, site: Site) -> Expression | None:
     if bound is None and any(is_untyped(each) or type_of(each).category in "SZ" for each in args):
         return bind_overloaded(tuple(coerce(each, _TEXT.info, Mode.EXPLICIT, site) for each in args), site)
     return bound
+
+
+FUNCTIONS = (
+    form(_comparison, *COMPARISONS),
+    form(_distinct_from, "distinct_from"),
+    form(_in, "in"),
+    form(_logic, "and", "or", "not", "is_true", "is_false"),
+    form(_is_null, "is_null"),
+    form(_case, "case"),
+    form(_coalesce, "coalesce"),
+    form(_nullif, "nullif"),
+    form(_extreme, "least", "greatest"),
+    form(_like, "like", "ilike", "~~", "~~*", "!~~", "!~~*"),
+    form(_match, "~", "~*", "!~", "!~*"),
+    form(_concatenate, "||"),
+)

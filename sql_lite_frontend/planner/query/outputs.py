@@ -9,7 +9,7 @@ from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation
-from argosy.sql.functions.scalar import INTERNAL_FUNCTIONS
+from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import (

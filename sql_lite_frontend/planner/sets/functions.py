@@ -1,6 +1,6 @@
-"""The registry of set-returning functions, and the type rules of the built-in ones."""
+"""The type rules of set-returning functions."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -11,21 +11,13 @@ from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.functions.arrays import sets, text
 from argosy.sql.functions.postgres.conversions import is_implicit
 from argosy.sql.planner.arrays.operands import INT4, element_of, first_array, to_function
-from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.binding.registry import Arguments, Form, SetBinder
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import implicit, is_untyped, type_of
-from argosy.sql.planner.postgres.registry import Arguments, Site, form
 
-SetForm = Callable[[Arguments, Site], SetCall]
 RowFunction = Callable[..., Iterable[tuple[Any, ...]]]
-SET_FUNCTIONS: dict[str, SetForm] = {}
-
-
-def find_set_function(name: str) -> SetForm | None:
-    """Return the function that binds calls of a set-returning function, or None if there is no such function."""
-    postgres_rules()  # Loading the rules completes the registry.
-    return SET_FUNCTIONS.get(name)
 
 
 def misplaced(site: Site) -> SqlError:
@@ -38,15 +30,9 @@ def _refuse(_: Arguments, site: Site) -> Expression:
     raise misplaced(site)
 
 
-def set_function(name: str) -> Callable[[SetForm], SetForm]:
-    """Register a function that binds the calls of a set-returning function. The fields of a call must be nullable."""
-
-    def register(bind: SetForm) -> SetForm:
-        SET_FUNCTIONS[name] = bind
-        form(name)(_refuse)
-        return bind
-
-    return register
+def set_function(bind: SetBinder, name: str) -> Form:
+    """Return the entry of a set-returning function. The fields of a call must be nullable."""
+    return Form((name,), _refuse, bind_rows=bind)
 
 
 def result_field(name: str, kind: PgType) -> Field:
@@ -70,13 +56,14 @@ def convert_to_signature(args: Arguments, signatures: Iterable[str], site: Site)
 
 def define_set(
     name: str, signatures: Sequence[str], columns: dict[str, str], function: RowFunction, strict: bool = True
-) -> None:
-    """Register a function with fixed types. A signature lists type names, and `columns` maps names to type names."""
+) -> Form:
+    """Return the entry of a function with fixed types. A signature and the values of `columns` are type names."""
 
-    @set_function(name)
     def bind(args: Arguments, site: Site) -> SetCall:
         fields = tuple(result_field(column, named_type(kind)) for column, kind in columns.items())
         return SetCall(name, convert_to_signature(args, signatures, site)[0], fields, function, strict)
+
+    return set_function(bind, name)
 
 
 def _only_array(args: Arguments, site: Site) -> Expression:
@@ -89,18 +76,15 @@ def _only_array(args: Arguments, site: Site) -> Expression:
     return first_array(args, site)
 
 
-@set_function("unnest")
 def _unnest(args: Arguments, site: Site) -> SetCall:
     return SetCall(site.name, args, (element_of(_only_array(args, site)),), sets.unnest)
 
 
-@set_function("_pg_expandarray")
 def _expand(args: Arguments, site: Site) -> SetCall:
     fields = result_field("x", type_of(element_of(_only_array(args, site)))), result_field("n", INT4)
     return SetCall(site.name, args, fields, sets.expand)
 
 
-@set_function("generate_subscripts")
 def _subscripts(args: Arguments, site: Site) -> SetCall:
     array, (rest, _) = first_array(args, site), convert_to_signature(args[1:], ("int4", "int4 bool"), site)
     return SetCall(site.name, (array, *rest), (result_field("", INT4),), sets.subscripts)
@@ -110,7 +94,6 @@ _NUMBER_SERIES = [f"{kind} " * count for kind in ("int4", "int8", "numeric") for
 _TIME_SERIES = ["timestamptz timestamptz interval", "timestamp timestamp interval"]
 
 
-@set_function("generate_series")
 def _series(args: Arguments, site: Site) -> SetCall:
     """Bind `generate_series`. Dates become timestamptz, unless the other bound is a timestamp."""
     order = -1 if any(each.type is Type.TIMESTAMP for each in args) else 1
@@ -123,20 +106,28 @@ def _series(args: Arguments, site: Site) -> SetCall:
     return SetCall(site.name, (start, stop, step, *used), (value,), partial(sets.series, add))
 
 
-def _define_json(kind: str) -> None:
+def _json_functions(kind: str) -> Iterator[Form]:
     for suffix, value in (("", kind), ("_text", "text")):
         for stem, function, key in (
             ("array_elements", sets.json_elements, {}),
             ("each", sets.json_members, {"key": "text"}),
         ):
             name = f"{kind}_{stem}{suffix}"
-            define_set(name, (kind,), key | {"value": value}, partial(function, name, bool(suffix)))
-    define_set(f"{kind}_object_keys", (kind,), {"": "text"}, partial(sets.json_keys, f"{kind}_object_keys"))
+            yield define_set(name, (kind,), key | {"value": value}, partial(function, name, bool(suffix)))
+    yield define_set(f"{kind}_object_keys", (kind,), {"": "text"}, partial(sets.json_keys, f"{kind}_object_keys"))
 
 
-_define_json("json")
-_define_json("jsonb")
 _TEXTS = ("text text", "text text text")
-define_set("regexp_matches", _TEXTS, {"": "text[]"}, lambda *args: zip(text.matches(*args)))
-define_set("regexp_split_to_table", _TEXTS, {"": "text"}, lambda *args: sets.unnest(text.split_at_matches(*args)))
-define_set("string_to_table", _TEXTS, {"": "text"}, lambda *args: sets.unnest(text.split(*args)), strict=False)
+
+
+FUNCTIONS = (
+    set_function(_unnest, "unnest"),
+    set_function(_expand, "_pg_expandarray"),
+    set_function(_subscripts, "generate_subscripts"),
+    set_function(_series, "generate_series"),
+    *_json_functions("json"),
+    *_json_functions("jsonb"),
+    define_set("regexp_matches", _TEXTS, {"": "text[]"}, lambda *args: zip(text.matches(*args))),
+    define_set("regexp_split_to_table", _TEXTS, {"": "text"}, lambda *args: sets.unnest(text.split_at_matches(*args))),
+    define_set("string_to_table", _TEXTS, {"": "text"}, lambda *args: sets.unnest(text.split(*args)), strict=False),
+)

@@ -17,9 +17,10 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.arrays.sets import json_records
 from argosy.sql.parser import ast
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.postgres.casts import type_of
-from argosy.sql.planner.postgres.registry import Arguments, Site, form
 from argosy.sql.planner.sets.functions import convert_to_signature
 
 JSON_RECORD_FUNCTIONS = ("json_to_record", "json_to_recordset", "jsonb_to_record", "jsonb_to_recordset")
@@ -43,7 +44,6 @@ def as_record(fields: Sequence[Field]) -> Expression:
     return Operation("record", tuple(fields), Type.TEXT, True, write, strict=False, declared=declared)
 
 
-@form("field of")
 def _field(args: Arguments, site: Site) -> Expression:
     record, name = args
     assert isinstance(name, Constant), "the parser gives the name as a constant"
@@ -67,7 +67,6 @@ def _field(args: Arguments, site: Site) -> Expression:
     return Operation(f"field_{name.value}", (record,), result.type, True, read, declared=result.declared)
 
 
-@form(*JSON_RECORD_FUNCTIONS)
 def _without_columns(_: Arguments, site: Site) -> Expression:
     message = 'a column definition list is required for functions returning "record"'
     raise SqlError("42601", message, site.location, f"write FROM {site.name}(…) AS t (name type, …)")
@@ -84,3 +83,9 @@ def bind_json_records(args: Arguments, columns: Sequence[ast.Cast], site: Site) 
         raise SqlError("42701", "a column name is specified more than once", site.location)
     fields = tuple(Field(name, each.type, True, declared=each.declared) for name, each in types.items())
     return SetCall(site.name, (document, site.zone()), fields, partial(json_records, site.name, types), strict=False)
+
+
+FUNCTIONS = (
+    form(_field, "field of"),
+    form(_without_columns, *JSON_RECORD_FUNCTIONS),
+)

@@ -10,6 +10,7 @@ from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import sort_value
+from argosy.sql.planner.binding.registry import functions_of
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -41,14 +42,14 @@ class SetPlanner:
         """Register a set-returning call and return its value. Returns None for any other node."""
         if clause is not self.clause or type(node) is not ast.Call or node.dialect is not Dialect.POSTGRES:
             return None
-        from argosy.sql.planner.sets.functions import find_set_function, misplaced
+        from argosy.sql.planner.sets.functions import misplaced
         from argosy.sql.planner.sets.records import as_record
 
         if node.name in ("case", "coalesce"):  # Their arguments are not always evaluated.
             for each in _calls_in(node):
-                if find_set_function(each.name):
+                if functions_of(node.dialect).set_function(each.name):
                     raise misplaced(clause.binder.site(each.name, each.location))
-        if (bind_call := find_set_function(node.name)) is None:
+        if (bind_call := functions_of(node.dialect).set_function(node.name)) is None:
             return None
         call = bind_call(tuple(map(clause.bind, node.arguments)), clause.binder.site(node.name, node.location))
         key = call.name, call.arguments

@@ -6,10 +6,10 @@ Only the overloads with a fixed signature are listed. Aggregates and polymorphic
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.postgres.types import PG_TYPES
 from argosy.sql.functions.postgres.conversions import STRINGS, Mode, find_conversion
-from argosy.sql.functions.postgres.registry import FUNCTIONS
-from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.binding.registry import functions_of
 
 _SYMBOLS = {"neg": "-", "like": "~~", "ilike": "~~*"}
 _CAST_CONTEXTS = {Mode.IMPLICIT: "i", Mode.ASSIGNMENT: "a", Mode.EXPLICIT: "e"}
@@ -32,12 +32,11 @@ class Routine(NamedTuple):
 
 def builtin_routines() -> Iterator[Routine]:
     """Yield the overloads of all functions and operators."""
-    postgres_rules()  # This registers them.
-    for name, overloads in FUNCTIONS.items():
+    for name, overloads in functions_of(Dialect.POSTGRES).overloads.items():
         for each in overloads:
             arguments = tuple(kind.oid for kind in each.arguments)
-            volatility = "v" if each.volatile else "s" if each.context else "i"
-            yield Routine(_SYMBOLS.get(name, name), arguments, each.result.oid, volatility, each.strict)
+            volatility = "v" if each.function.volatile else "s" if each.function.context else "i"
+            yield Routine(_SYMBOLS.get(name, name), arguments, each.result.oid, volatility, each.function.strict)
 
 
 def builtin_casts() -> Iterator[tuple[int, int, str]]:

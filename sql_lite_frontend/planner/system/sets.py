@@ -7,10 +7,11 @@ from typing import Any
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.system.names import KEYWORDS
-from argosy.sql.planner.postgres.registry import Arguments, Site
+from argosy.sql.planner.binding.registry import Arguments
+from argosy.sql.planner.binding.session import call_system_function
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.sets.functions import convert_to_signature, define_set, result_field, set_function
 from argosy.sql.planner.sets.nodes import SetCall
-from argosy.sql.planner.system.calls import call_system_function
 
 _CATEGORIES = {
     "R": "reserved",
@@ -32,21 +33,23 @@ def _no_rows(_: Any) -> Iterator[tuple[Any, ...]]:
     return iter(())
 
 
-define_set("pg_get_keywords", [""], dict(word="text", catcode="char", catdesc="text"), _keywords)
-define_set("pg_options_to_table", ["text[]"], dict(option_name="text", option_value="text"), _options)
-# No table is partitioned.
-define_set("pg_partition_ancestors", ["regclass"], dict(relid="regclass"), _no_rows)
-define_set(
-    "pg_partition_tree",
-    ["regclass"],
-    dict(relid="regclass", parentrelid="regclass", isleaf="bool", level="int4"),
-    _no_rows,
-)
-
-
-@set_function("aclexplode")
 def _explode_acl(args: Arguments, site: Site) -> SetCall:
     columns = dict(grantor="oid", grantee="oid", privilege_type="text", is_grantable="bool")
     fields = tuple(result_field(name, named_type(kind)) for name, kind in columns.items())
     arguments = site.environment(session=True), *convert_to_signature(args, ["aclitem[]"], site)[0]
     return SetCall(site.name, arguments, fields, partial(call_system_function, site.name, 1))
+
+
+FUNCTIONS = (
+    define_set("pg_get_keywords", [""], dict(word="text", catcode="char", catdesc="text"), _keywords),
+    define_set("pg_options_to_table", ["text[]"], dict(option_name="text", option_value="text"), _options),
+    # No table is partitioned.
+    define_set("pg_partition_ancestors", ["regclass"], dict(relid="regclass"), _no_rows),
+    define_set(
+        "pg_partition_tree",
+        ["regclass"],
+        dict(relid="regclass", parentrelid="regclass", isleaf="bool", level="int4"),
+        _no_rows,
+    ),
+    set_function(_explode_acl, "aclexplode"),
+)

@@ -6,7 +6,7 @@ import pytest
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.functions.aggregate import accumulator_factory
-from argosy.sql.functions.signature import TEXT_CHARS_MAX
+from argosy.sql.functions.limits import TEXT_CHARS_MAX
 
 PART = "1" * 500
 

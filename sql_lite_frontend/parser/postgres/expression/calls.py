@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.scalar import INTERNAL_FUNCTIONS
+from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.casts import unqualified

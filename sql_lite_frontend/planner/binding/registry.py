@@ -1,0 +1,84 @@
+"""The registry of a dialect's functions and operators.
+
+An entry is a `Function` if signatures describe its types (sql_lite_frontend/functions/registry.py), and otherwise a
+`Form`. Binding, `pg_proc`, the shell's list of functions and its completion all read the registry.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cache
+
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.expression.nodes import Expression
+from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.registry import Function, overloads_by_name
+from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.plan import SetCall
+
+Arguments = tuple[Expression, ...]
+FormBinder = Callable[[Arguments, Site], Expression | None]
+SetBinder = Callable[[Arguments, Site], SetCall]
+
+
+@dataclass(frozen=True, slots=True)
+class Form:
+    """A function or an operator with type rules of its own. `volatile` and `internal` are as in a `Function`.
+
+    The arguments of `bind` may still be UNKNOWN or NULL. If it returns None, the later forms with that name are tried,
+    and then the overloads. A set-returning function has `bind_rows`, for the places where it is allowed.
+    """
+
+    names: tuple[str, ...]
+    bind: FormBinder
+    volatile: bool = False
+    internal: bool = False
+    bind_rows: SetBinder | None = None
+
+
+def form(bind: FormBinder, *names: str, volatile: bool = False, internal: bool = False) -> Form:
+    """Return the entry of a scalar function or an operator that `bind` binds."""
+    return Form(names, bind, volatile, internal)
+
+
+class Registry:
+    """The functions and operators of one dialect, by name."""
+
+    def __init__(self, dialect: Dialect, entries: Sequence[Function | Form]) -> None:
+        self.overloads = overloads_by_name(dialect, (each for each in entries if isinstance(each, Function)))
+        self.forms: dict[str, list[Form]] = {}
+        for entry in (each for each in entries if isinstance(each, Form)):
+            for name in entry.names:
+                self.forms.setdefault(name, []).append(entry)
+
+    def _entries(self, name: str) -> list[Function | Form]:
+        return [*self.forms.get(name, ()), *(each.function for each in self.overloads.get(name, ()))]
+
+    def bind_form(self, args: Arguments, site: Site) -> Expression | None:
+        """Bind a call with the first form that accepts it, or return None if none does."""
+        for each in self.forms.get(site.name, ()):
+            if (bound := each.bind(args, site)) is not None:
+                return bound
+        return None
+
+    def set_function(self, name: str) -> SetBinder | None:
+        """Return the function that binds calls of a set-returning function, or None if there is no such function."""
+        return self.forms[name][0].bind_rows if name in self.forms else None
+
+    def is_volatile(self, name: str) -> bool:
+        """Return whether a call with this name can have an effect, or a new result each time."""
+        return any(each.volatile for each in self._entries(name))
+
+    def public_names(self) -> list[str]:
+        """Return the sorted names of the functions that users call, including the aggregates."""
+        names = (name for name in {*self.overloads, *self.forms} if not any(e.internal for e in self._entries(name)))
+        return sorted({*AGGREGATES, *filter(str.isidentifier, names)})
+
+
+@cache
+def functions_of(dialect: Dialect) -> Registry:
+    """Return the registry of a dialect. It is imported on first use, because its entries call back into the binder."""
+    if dialect is Dialect.POSTGRES:
+        from argosy.sql.planner.postgres.library import REGISTRY
+    else:
+        from argosy.sql.planner.binding.library import REGISTRY
+    return REGISTRY

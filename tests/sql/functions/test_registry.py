@@ -1,0 +1,52 @@
+"""The registries of functions, and the tables of functions in the manual."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.functions.registry import in_argosy, in_both, in_postgres
+from argosy.sql.planner.binding.registry import Registry, functions_of
+
+DOCS = Path(__file__).parents[3] / "docs"
+
+
+def names_in_tables(*pages):
+    """Return the lower-case names that stand in code spans of table rows, alone or with their arguments."""
+    text = "".join((DOCS / page).read_text() for page in pages)
+    text = re.sub(r"(?s)## Types\n.*?\n## ", "", text)
+    rows = (line.partition("; with `json_`")[0] for line in text.splitlines() if line.startswith("|"))
+    return {name for row in rows for name in re.findall(r"`([a-z]\w*)(?:\([^`]*\))?`", row)}
+
+
+def test_one_entry_gives_each_of_its_dialects_every_name_and_signature():
+    entries = in_both("one uno", "text/bytea int4?", "int4", len), in_postgres("two", "", "int4", int, volatile=True)
+    argosy, postgres = (Registry(each, entries) for each in (Dialect.ARGOSY, Dialect.POSTGRES))
+    signatures = [" ".join(map(str, each.argument_types)) for each in argosy.overloads["uno"]]
+    assert signatures == ["TEXT", "BLOB", "TEXT INTEGER", "BLOB INTEGER"]
+    assert (list(argosy.overloads), list(postgres.overloads)) == (["one", "uno"], ["one", "uno", "two"])
+    assert postgres.is_volatile("two") and not postgres.is_volatile("one")
+
+
+def test_a_range_may_not_evaluate_a_function_that_can_return_null():
+    with pytest.raises(AssertionError, match="a range cannot evaluate"):
+        in_argosy("f", "text", "text", str, nullable=True, pushdown=True)
+
+
+def test_the_manual_names_every_function_of_the_own_dialect():
+    manual = "".join(each.read_text() for each in (DOCS / "sql").glob("*.md"))
+    words = set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", manual)).lower()))
+    # The manual says once that each `json` function has a `jsonb` twin.
+    names = {each.replace("jsonb", "json") for each in functions_of(Dialect.ARGOSY).public_names() if each not in words}
+    assert names - words == set()
+
+
+@pytest.mark.parametrize(
+    ("dialect", "pages"),
+    [(Dialect.ARGOSY, ["sql/functions.md"]), (Dialect.POSTGRES, ["postgres/arrays.md", "postgres/types.md"])],
+)
+def test_the_tables_in_the_manual_name_only_functions_that_exist(dialect, pages):
+    # The tables also mention some types, and two calls that the parser rewrites.
+    syntax = {"numeric", "jsonb", "int2vector", "oidvector", "trim", "regr_count"}
+    assert names_in_tables(*pages) - syntax - set(functions_of(dialect).public_names()) == set()

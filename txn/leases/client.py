@@ -95,7 +95,7 @@ class LeaseClient:
         """
         seconds, router = check_ttl(ttl), self._router
         chosen_id = check_lease_id(lease_id) if lease_id else 0
-        deadline = router.now() + self._database.timeout
+        deadline, attempts = router.now() + self._database.timeout, SendResult()
         while True:
             created_ts = yield from router.get_timestamps(1, deadline - router.now())
             if created_ts is None:
@@ -103,7 +103,7 @@ class LeaseClient:
             lease_id, sent_at = chosen_id or self._first_id + (created_ts >> LOGICAL_BITS), router.now()
             message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(seconds * 1000))
             try:
-                reply = yield from self._send_grant(message, deadline)
+                reply = yield from self._send_grant(message, deadline, attempts)
             except LeaseIdDenied as denial:
                 if chosen_id or router.now() >= deadline:
                     raise PermissionDenied(str(denial), denial.user) from None
@@ -112,6 +112,11 @@ class LeaseClient:
             if isinstance(reply, LeaseGranted):
                 break
             if chosen_id and isinstance(reply, LeaseExists):
+                if attempts.ambiguous:  # The record may be that of an attempt whose id has since become too old.
+                    raise Unavailable(
+                        f"cannot grant lease {chosen_id}: it exists, but an unanswered attempt of this grant may have "
+                        "created it; choose another id, or wait for it to expire"
+                    )
                 raise LeaseIdInUse(f"lease {chosen_id} already exists; choose another id")
         lease = KvLease(lease_id, seconds, self._renewer, self.revoke)
         lease.confirm(sent_at, message.ttl_ms, reply.rate_error)
@@ -121,9 +126,9 @@ class LeaseClient:
                 yield Spawn(_ignore_failure(lease.keep_alive()))
         return lease
 
-    def _send_grant(self, message: GrantLease, deadline: float) -> Coro[object]:
+    def _send_grant(self, message: GrantLease, deadline: float, result: SendResult) -> Coro[object]:
         """Return LeaseGranted, or a reply after which only a new message can succeed."""
-        router, key, result = self._router, record_range_key(message.lease_id), SendResult()
+        router, key = self._router, record_range_key(message.lease_id)
         while True:
             result = yield from router.call(key, message, deadline - router.now(), result=result)
             reply: object = result.reply

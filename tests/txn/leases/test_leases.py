@@ -19,6 +19,7 @@ from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import attachment_key, record_key, record_range_key
 from argosy.txn.leases.renewal import renewal_period
 from argosy.txn.leases.requests import ExpireLeases, GrantLease, KeepLeasesAlive, LeaseIdInUse
+from argosy.txn.protocol.replies import StartTsTooOld
 
 
 @pytest.fixture
@@ -282,6 +283,20 @@ def test_a_chosen_id_can_be_used_again_after_its_lease(db, run, client):
     run(client.grant(7, False, lease_id))
     run(db.router.call(record_range_key(lease_id), ExpireLeases((lease_id,), (version,), True), 5.0))  # a late copy
     assert run(client.renew([lease_id, 3])) == {lease_id: argosy.LeaseInfo(lease_id, 7.0, 7.0)}
+
+
+def test_a_grant_does_not_take_its_own_unanswered_attempt_for_another_lease(db, run, client, monkeypatch):
+    send = client._send_grant
+
+    def lose_the_reply(message, deadline, result):
+        monkeypatch.undo()
+        yield from send(message, deadline, result)
+        result.ambiguous += 1
+        return StartTsTooOld(0)
+
+    monkeypatch.setattr(client, "_send_grant", lose_the_reply)
+    with pytest.raises(argosy.Unavailable, match="an unanswered attempt of this grant"):
+        run(client.grant(60, False, 7))
 
 
 def test_a_late_copy_of_a_grant_does_not_revive_the_lease(db, run):

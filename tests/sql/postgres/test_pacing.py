@@ -7,6 +7,10 @@ from itertools import chain, count
 import pytest
 
 from argosy.node.base.coroutine import Sleep
+from argosy.sql.base.limits import PAGE_ROWS_MAX
+from argosy.sql.base.memory import MemoryPool
+from argosy.sql.executor import scan
+from argosy.sql.executor.pushed import operators as pushed_operators
 from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS, TURN_SECONDS, Workspace
 from argosy.sql.postgres.engine import KEPT_LITERAL_CHARS
 from tests.sql.support.postgres_client import simple_query
@@ -122,3 +126,15 @@ def test_ordered_aggregate_in_runs_sorts_like_order_by(pg, monkeypatch, order):
     rows, keys = "generate_series(1, 50) g", f"nullif(g % 4, 0) {order}, g % 3 DESC"
     expected = [each for (each,) in pg(f"SELECT g FROM {rows} ORDER BY {keys}, g")]
     assert list(pg.value(f"SELECT array_agg(g ORDER BY {keys}) FROM {rows}").items) == expected
+
+
+@pytest.mark.parametrize("condition", ["v = -1", "reverse(v::text) = 'x'"], ids=["at the ranges", "in the client"])
+@pytest.mark.parametrize("batch_size", [1], indirect=True)
+def test_limit_of_a_page_stays_encodable_however_many_pages_have_no_match(pg, batch_size, monkeypatch, condition):
+    pg("CREATE TABLE t AS SELECT n AS v FROM generate_series(1, 50) n")
+    monkeypatch.setattr(pg.engine.workspace, "pool", MemoryPool(1 << 40))
+    limits, sizes = [], scan.page_sizes
+    for module in (scan, pushed_operators):
+        monkeypatch.setattr(module, "page_sizes", lambda *args: (limits.append(n) or n for n in sizes(*args)))
+    assert pg(f"SELECT * FROM t WHERE {condition} LIMIT 21") == []
+    assert len(limits) >= 50 and max(limits) == PAGE_ROWS_MAX

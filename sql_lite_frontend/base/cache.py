@@ -7,6 +7,7 @@ from argosy.sql.base.limits import CACHES_BYTES_MAX, TREE_BYTES_PER_CHAR
 from argosy.sql.base.memory import MemoryPool, Reservation
 
 ENTRY_BYTES = 1 << 10
+IDLE_ENTRY_BYTES_MAX = 8 << 20
 _ALL_CACHES = MemoryPool(CACHES_BYTES_MAX, CACHES_BYTES_MAX)
 
 
@@ -31,7 +32,7 @@ class StatementCache(OrderedDict[Any, Any]):
         size = ENTRY_BYTES + len(text) * TREE_BYTES_PER_CHAR
         if len(self) >= capacity:
             self.discard(next(iter(self)))
-        self.trim(size)
+        self._make_room(size)
         self[key], self._sizes[key] = value, size
         self._memory.add_bytes(size)
 
@@ -40,7 +41,12 @@ class StatementCache(OrderedDict[Any, Any]):
         self.pop(key, None)
         self._memory.add_bytes(-self._sizes.pop(key, 0))
 
-    def trim(self, needed: int = 0) -> None:
+    def trim(self) -> None:
+        """Evict the very large entries. Their many objects keep far more pages from returning to the system."""
+        for key in [key for key, size in self._sizes.items() if size > IDLE_ENTRY_BYTES_MAX]:
+            self.discard(key)
+
+    def _make_room(self, needed: int) -> None:
         """Evict entries until `needed` more bytes fit. One long statement does not displace the many short ones."""
         while self and self._memory.size + needed > _ALL_CACHES.allowance(CACHES_BYTES_MAX):
             largest = max(self._sizes, key=self._sizes.__getitem__)

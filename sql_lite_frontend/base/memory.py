@@ -50,19 +50,25 @@ class MemoryPool:
         self.spilling_limit = int(limit * SPILLING_SHARE) if spilling_limit is None else spilling_limit
         self.used = 0
         self.borrower: int | None = None
+        self._ended_waits = 0
 
     def allowance(self, limit: int) -> int:
         """Return the size up to `limit` that a reservation which can spill may now have."""
         return min(limit, max(RESERVATION_BYTES_MIN, self.spilling_limit - self.used))
 
     def wait_for_room(self, owner: int | None = None) -> Coro[None]:
-        """Wait until the budget is not exceeded, or `owner` may borrow. Raises 53200 after WAIT_SECONDS_MAX."""
-        for _ in range(int(WAIT_SECONDS_MAX / POLL_SECONDS)):
-            if self.used <= self.limit or (owner is not None and self.borrower in (None, owner)):
-                return
+        """Wait until the budget is not exceeded, or `owner` may borrow.
+
+        Raises 53200 if no waiting statement has got room for WAIT_SECONDS_MAX.
+        """
+        waited, ended = 0.0, self._ended_waits
+        while self.used > self.limit and (owner is None or self.borrower not in (None, owner)):
+            if waited >= WAIT_SECONDS_MAX:
+                message = f"other statements and transactions are holding all {self.limit >> 20} MiB of SQL's memory"
+                raise SqlError("53200", message, hint="try again later, or raise ARGOSY_SQL_TOTAL_MEMORY_MB")
             yield Sleep(POLL_SECONDS)
-        message = f"other statements and transactions have held all {self.limit >> 20} MiB of SQL's memory for too long"
-        raise SqlError("53200", message, hint="try again later, or raise ARGOSY_SQL_TOTAL_MEMORY_MB")
+            waited, ended = POLL_SECONDS + (waited if ended == self._ended_waits else 0.0), self._ended_waits
+        self._ended_waits += waited > 0
 
 
 class Reservation:

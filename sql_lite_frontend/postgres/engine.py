@@ -46,7 +46,7 @@ class PostgresEngine(SqlEngine):
         return script
 
     def trim_caches(self) -> None:
-        """Drop the trees and plans that exceed the budget of the caches, which may be those of the latest statement."""
+        """Drop the trees and plans of very long statements."""
         self._scripts.trim()
         self.schemas.latest.plans.trim()
 

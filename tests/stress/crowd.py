@@ -27,7 +27,8 @@ class Client:
     def run(self, deadline: float) -> None:
         actions = {self.small_read: 40, self.transfer: 40, self.audit: 5, self.large_read: 3}
         actions |= {self.sort: 3, self.insert_literals: 1, self.time_out: 2, self.vanish: 2}
-        self.sort()  # All connections begin with it at once.
+        self.sort()  # All connections begin with these at once.
+        self.insert_literals()
         while time.monotonic() < deadline:
             (action,) = self._rng.choices(list(actions), list(actions.values()))
             try:

@@ -2,7 +2,8 @@
 
 The library serializes its tree recursively and does not check its stack, so a chain such as `1+1+…` can crash the
 process. A short text cannot nest deeply enough for that. A long one is first checked against the limits, and then
-parsed in a thread whose stack holds one level for each token that the limits allow.
+parsed in a thread whose stack holds the deepest tree that its tokens could form. A stack counts against a limit on the
+process's memory even if it is not used, so it is no larger than that.
 """
 
 import threading
@@ -19,7 +20,8 @@ except ImportError as error:
     raise ImportError(message) from error
 
 SHORT_TEXT_CHARS = 2_000  # needs less than the 512 KiB of stack that a thread has on macOS
-STACK_BYTES = 512 << 20  # Only the part that is used takes memory.
+BASE_STACK_MEBIBYTES, STACK_MEBIBYTES_MAX = 8, 512  # The base covers the nesting of brackets.
+LEVELS_PER_MEBIBYTE = 1_000
 
 _stack_size_lock = threading.Lock()  # The size for new threads is a setting of the process.
 
@@ -32,7 +34,7 @@ def parse_tree(text: str) -> list[Node]:
     check_script(text)
     if len(text) <= SHORT_TEXT_CHARS:
         return _parse(text)
-    check_tokens(text)
+    mebibytes = min(BASE_STACK_MEBIBYTES + check_tokens(text) // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX)
     outcome: list[Any] = []
 
     def run() -> None:
@@ -43,7 +45,7 @@ def parse_tree(text: str) -> list[Node]:
 
     thread = threading.Thread(target=run, name="argosy-parser", daemon=True)
     with _stack_size_lock:
-        previous = threading.stack_size(STACK_BYTES)
+        previous = threading.stack_size(mebibytes << 20)
         try:
             thread.start()
         except RuntimeError:

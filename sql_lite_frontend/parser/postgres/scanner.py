@@ -86,14 +86,18 @@ def check_script(text: str) -> None:
         raise SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00', text.index("\0"))
 
 
-def check_tokens(text: str) -> None:
-    """Raise 54000 if the text has too many tokens, or 54001 if its brackets or its chains of operators are too long."""
-    chain, outer_chains = 0, list[int]()
+def check_tokens(text: str) -> int:
+    """Return the number of words and symbols, each of which can add a level to the tree.
+
+    Raises 54000 if the text has too many tokens, or 54001 if its brackets or its chains of operators are too long.
+    """
+    levels, chain, outer_chains = 0, 0, list[int]()
     for count, (kind, start, end) in enumerate(_spans(text, 0)):
         if count == SCRIPT_TOKENS_MAX:
             hint = "load many rows with COPY or with several INSERTs, and send a long script in parts"
             raise SqlError("54000", f"query has more than {SCRIPT_TOKENS_MAX} tokens", start, hint)
         chain += 1
+        levels += kind in ("word", "symbol")
         if kind in ("punctuation", "word"):
             token = text[start:end].lower()
             if token in _SEPARATORS:
@@ -105,3 +109,4 @@ def check_tokens(text: str) -> None:
                 chain = outer_chains.pop()
         if chain > CHAIN_TOKENS_MAX or len(outer_chains) > NESTING_MAX:
             raise too_deep(start)
+    return levels

@@ -2,13 +2,16 @@
 
 import gc
 import resource
+import threading
 
 import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.runtime import sql_workspace
 from argosy.sql.base import memory
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, MemoryPool
+from argosy.sql.parser.postgres.library import parse_tree
 from tests.sql.support.postgres_client import simple_query
 
 BUDGET = 6 << 20
@@ -95,3 +98,12 @@ def test_default_budget_follows_the_limits_of_the_process(monkeypatch, tmp_path)
     monkeypatch.setenv("ARGOSY_SQL_TOTAL_MEMORY_MB", "7")
     first, second = sql_workspace.system_workspace(), sql_workspace.system_workspace()
     assert first.pool is second.pool and first.pool.limit == 7 << 20
+
+
+def test_stack_for_parsing_grows_with_the_operators_and_not_with_the_data(monkeypatch):
+    sizes, stack_size = [], threading.stack_size
+    monkeypatch.setattr(threading, "stack_size", lambda size: sizes.append(size) or stack_size(size))
+    parse_tree("INSERT INTO t VALUES " + ", ".join(["(1, 'text')"] * 20_000))
+    with pytest.raises(SqlError, match="nested too deeply"):  # The commas hide this chain from the limits.
+        parse_tree(" UNION ".join(["SELECT 1, 2"] * 20_000))
+    assert sizes[0] <= 8 << 20 and sizes[2] > 40 << 20

@@ -7,6 +7,7 @@ expression or a query, so SHOW CREATE TABLE and dumps keep the meaning of what a
 import re
 from typing import Any
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
 
@@ -23,6 +24,11 @@ def postgres_source(text: str) -> str | None:
     """Return the PostgreSQL text inside a stored text, or None if that is in Argosy's dialect."""
     match = _EMBEDDED.fullmatch(text)
     return None if match is None else match[2].replace("''", "'")
+
+
+def stored_dialect(text: str) -> Dialect:
+    """Return the dialect of a stored text."""
+    return Dialect.POSTGRES if _EMBEDDED.fullmatch(text) else Dialect.ARGOSY
 
 
 def parse_postgres_source(source: str, is_query: bool) -> Any:

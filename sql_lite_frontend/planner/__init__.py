@@ -4,6 +4,7 @@ plan.py                the plan node classes
 write_plan.py          those of INSERT, UPDATE and DELETE
 binder.py              name resolution and type checking of expressions
 binding/               the type rules of casts, operators and functions
+argosy_rules.py        the implementation of `DialectRules` for Argosy's dialect
 select.py              SELECT, VALUES and set operations
 context.py             the state for planning a statement, and the scopes of outer queries
 subquery.py            subqueries in expressions

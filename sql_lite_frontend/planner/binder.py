@@ -3,29 +3,28 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
-from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue, Operation
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.calls import COMPARISONS, bind_call
-from argosy.sql.planner.binding.clock import CLOCK_KEYWORDS, EnvironmentSource, is_now
+from argosy.sql.planner.binding.clock import EnvironmentSource
 from argosy.sql.planner.binding.coercion import (
     assignment_cast,
     bind_comparison,
     bind_parameter,
     cast,
     coerce_number,
-    explicit_cast,
     replace_with_fields,
     require_boolean,
     to_client_type,
     unify_types,
 )
-from argosy.sql.planner.binding.site import Site, postgres_rules
+from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
 
 __all__ = [
@@ -55,7 +54,7 @@ class _AnyCase(ast.Column):
 
 def spelling_of(column: ast.Column, candidates: Iterable[str]) -> str:
     """Return the name that a column refers to. In Argosy's dialect, that may be a candidate in another case."""
-    return column.name if column.dialect is Dialect.POSTGRES else find_spelling(column.name, candidates)
+    return find_spelling(column.name, candidates) if rules_of(column.dialect).ignores_case else column.name
 
 
 class Scope:
@@ -114,11 +113,11 @@ class Scope:
     def resolve(self, column: ast.Column) -> Expression:
         """Resolve a column. Raises 42703, 42702 or 42P01."""
         expression = self.try_resolve(column)
-        if expression is None and self._ignores_case and column.dialect is Dialect.ARGOSY:
+        if expression is None and self._ignores_case and rules_of(column.dialect).ignores_case:
             expression = self.try_resolve(_AnyCase(column.table, column.name, column.location))
         if expression is not None:
             return expression
-        is_exact = column.dialect is Dialect.POSTGRES
+        is_exact = not rules_of(column.dialect).ignores_case
         if is_exact and not column.table and self.find_table(column.name):
             hint = "select its columns, or convert it with to_json"
             raise SqlError(
@@ -162,7 +161,7 @@ class Binder:
         self._param_positions = param_positions
         self._hook = hook
         self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
-        self._environment = environment
+        self.environment = environment
         self.on_choice: Callable[[Operation], None] | None = None  # called with each bound CASE or COALESCE
 
     def bind(self, node: Any) -> Expression:
@@ -173,7 +172,7 @@ class Binder:
         match node:
             case ast.Constant(value, sql_type):
                 return Constant(value, sql_type, node.declared)
-            case ast.Column("", name) if name in CLOCK_KEYWORDS and node.dialect is Dialect.ARGOSY:
+            case ast.Column("", name) if name in rules_of(node.dialect).bare_calls:
                 return self.scope.try_resolve(node) or self._bind_call(ast.Call(name, (), node.location))
             case ast.Column():
                 return self.scope.resolve(node)
@@ -183,14 +182,8 @@ class Binder:
             case ast.Parameter(name):
                 position = self._param_positions[name] if isinstance(name, str) else name
                 return bind_parameter(position, self._param_types)
-            case ast.Cast() if node.dialect is Dialect.POSTGRES:
-                converted: Expression = postgres_rules().bind_cast(node, self)
-                return converted
             case ast.Cast():
-                value = self.bind(node.argument)
-                if node.type in (*TEMPORAL_TYPES, Type.TIME) and is_now(value):
-                    value = self._bind_call(ast.Call("now", (), node.location))
-                return explicit_cast(value, node)
+                return rules_of(node.dialect).bind_cast(node, self)
             case ast.WindowCall():
                 message = "a window function is only allowed in SELECT and ORDER BY, and cannot be nested"
                 raise SqlError("42P20", message, node.location, "compute it in a subquery or a WITH query")
@@ -244,16 +237,11 @@ class Binder:
             raise SqlError(
                 "42601", f"DISTINCT is not allowed in {node.name}, which is not an aggregate function", node.location
             )
-        if node.dialect is Dialect.POSTGRES:
-            bound: Expression = postgres_rules().bind_call(node, self)
-            return bound
-        bind = self.bind_condition if node.name in ("and", "or", "not") else self.bind
-        args = tuple(bind(each) for each in node.arguments)
-        return bind_call(node.name, args, node.location, self._environment)
+        return rules_of(node.dialect).bind_call(node, self)
 
     def site(self, name: str, location: int) -> Site:
-        """Return the context in which PostgreSQL's rules bind a call or a conversion."""
-        return Site(name, location, self._environment)
+        """Return the context of a call or a conversion."""
+        return Site(name, location, self.environment)
 
     def bind_condition(self, node: Any) -> Expression:
         """Bind an expression that must be BOOLEAN."""

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from argosy.sql.base.arrays import elementwise
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import fit_numeric
@@ -11,7 +12,8 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import assignment_cast, spelling_of
-from argosy.sql.planner.binding.coercion import fit_declared, to_client_type
+from argosy.sql.planner.binding.coercion import fit_declared
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.storage.catalog import Column, Index, Table
@@ -55,13 +57,10 @@ def column_position(table: Table, column: ast.Column) -> int:
     raise SqlError("42703", f"column {column.name} does not exist in table {table.name}", column.location)
 
 
-def coerce_to_column(column: Column, value: Expression, location: int, site: Site | None = None) -> Expression:
-    """Convert `value` to the column's type and precision, and enforce NOT NULL. `site` selects PostgreSQL's rules."""
-    if site is not None or value.type is Type.UNKNOWN:
-        site = Site(f'column "{column.name}"', location, None if site is None else site.source)
-        if column.type is not Type.ANY:
-            return enforce_not_null(column, site.assign(value, column))
-        value = to_client_type(value)
+def coerce_to_column(column: Column, value: Expression, location: int) -> Expression:
+    """Convert `value` to the column's type and precision, and enforce NOT NULL, as Argosy's dialect does."""
+    if value.type is Type.UNKNOWN:
+        return rules_of(Dialect.POSTGRES).to_column(column, value, Site(column.name, location))
     expression = assignment_cast(value, column.type, f"column {column.name}", location)
     if column.digits:
 

@@ -5,7 +5,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import (
@@ -93,9 +92,9 @@ class PlanContext:
             self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
         return self.environment_parameter
 
-    def site(self, dialect: Dialect, name: str, location: int) -> Site | None:
-        """Return the context for PostgreSQL's conversions in a clause, or None in the other dialect."""
-        return Site(name, location, self.environment) if dialect is Dialect.POSTGRES else None
+    def site(self, name: str, location: int) -> Site:
+        """Return the context of the conversions in a clause."""
+        return Site(name, location, self.environment)
 
     def new_parameter(self, field: Field, name: str) -> Parameter:
         """Allocate an internal parameter that holds a value of `field`."""

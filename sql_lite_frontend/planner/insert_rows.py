@@ -5,13 +5,13 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.columns import coerce_to_column, column_position, generated_column_error, output_fields
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.stored.defaults import bind_default, default_sequence
@@ -30,7 +30,7 @@ class InsertRows:
         self._statement = statement
         self._table = table
         self._context = context
-        self._site = context.site(statement.dialect, "INSERT", statement.table.location)
+        self._rules = rules_of(statement.dialect)
         # INSERT OR IGNORE skips a row with a forbidden NULL, which is left to the executor.
         ignore = statement.alternative == "ignore"
         self._columns = [replace(each, not_null=False) if ignore else each for each in table.columns]
@@ -54,7 +54,7 @@ class InsertRows:
             return plan.Project(query.root, row, output_fields(row))
         self._given = target_positions(statement, self._table, len(statement.rows[0]))
         clause, rows = ClauseBinder(self._context, Scope()), []
-        if self._site is not None and len(statement.rows) >= UNIFORM_ROWS_MIN:
+        if self._rules.converts_values_by_column and len(statement.rows) >= UNIFORM_ROWS_MIN:
             return self._by_column(clause)
         for cells in statement.rows:
             location = cells[0].location if cells else -1
@@ -91,7 +91,7 @@ class InsertRows:
     def _check_width(self, actual: int, location: int) -> None:
         if actual != len(self._given):
             message = f"number of values ({actual}) does not match the number of target columns ({len(self._given)})"
-            raise SqlError("21000" if self._site is None else "42601", message, location)
+            raise SqlError(self._rules.width_error_state, message, location)
 
     def _full_row(self, values: Mapping[int, Expression], location: int) -> tuple[Expression, ...]:
         return tuple(
@@ -105,13 +105,13 @@ class InsertRows:
             return self._default(position)
         if column.generated or (column.identity == "always" and not statement.overriding):
             raise generated_column_error(column, location, "or add OVERRIDING SYSTEM VALUE before the values")
-        if value.nullable and position == self._table.generated_key and self._site is None:
+        if value.nullable and position == self._table.generated_key and self._rules.null_generates_key:
             self._default(position)
             return coerce_to_column(replace(column, not_null=False), value, location)
         if value.nullable and statement.alternative == "replace" and column.not_null:
             value = coerce_to_column(replace(column, not_null=False), value, location)
             return Operation("coalesce", (value, bind_default(column, self._context)), column.type, False)
-        return coerce_to_column(column, value, location, self._site)
+        return self._rules.to_column(column, value, self._context.site("INSERT", location))
 
     def _default(self, position: int) -> Expression:
         if position not in self._defaults:
@@ -128,15 +128,12 @@ class InsertRows:
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:
-    """Return the columns that get values. Without a list, SQLite may omit generated ones, PostgreSQL the last."""
+    """Return the columns that get values."""
     names, columns = statement.columns, table.visible_columns
     if names is None:
         return []
-    if not names and statement.dialect is Dialect.POSTGRES:
-        return range(min(width, len(columns)))
     if not names:
-        stored = [position for position, each in enumerate(columns) if not each.generated]
-        return stored if width == len(stored) else range(len(columns))
+        return rules_of(statement.dialect).default_targets(columns, width)
     positions = [column_position(table, each) for each in names]
     if len(set(positions)) != len(positions):
         raise SqlError("42701", "INSERT lists a column more than once", names[0].location)

@@ -5,7 +5,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
@@ -15,6 +14,7 @@ from argosy.sql.planner.binder import (
     replace_with_fields,
     spelling_of,
 )
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.from_clause import FromPlanner
@@ -47,7 +47,8 @@ class SelectPlanner:
         self._select = select
         self._outer_scope = outer_scope
         self._scope = QueryScope(outer_scope)
-        if select.dialect is Dialect.ARGOSY:  # In PostgreSQL's dialect, every output has an alias.
+        self._rules = rules_of(select.dialect)
+        if not self._rules.aliases_every_output:
             self._scope.output_aliases = {each.alias for each in select.outputs}
         self._set_calls = SetPlanner()
         self._row_binder: ClauseBinder = ClauseBinder(
@@ -152,7 +153,7 @@ class SelectPlanner:
         if len(set(order[:count])) < len(keys):
             message = "ORDER BY must begin with the expressions of DISTINCT ON"
             raise SqlError("42P10", message, select.distinct_on[0].location, "order by other keys in an outer query")
-        appended = (ast.OrderByItem(keys[each], False, select.dialect is Dialect.ARGOSY) for each in missing)
+        appended = (ast.OrderByItem(keys[each], False, self._rules.nulls_first) for each in missing)
         return replace(select, order_by=(*select.order_by, *appended)), order, count
 
     def _is_group_input(self, node: Any, outputs: list[ast.SelectItem]) -> bool:
@@ -175,7 +176,7 @@ class SelectPlanner:
             name = spelling_of(node, aliases)
             matches = [each for each in outputs if each.alias == name]
             if (
-                self._select.dialect is Dialect.POSTGRES
+                self._rules.aliases_every_output
                 and len(matches) > 1
                 and len({self._group_binder.bind(each.expression) for each in matches}) > 1
             ):

@@ -12,7 +12,6 @@ from operator import getitem
 from typing import Any
 
 from argosy.sql.base.arrays import element_declared
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import (
@@ -26,14 +25,13 @@ from argosy.sql.expression.nodes import (
     walk,
 )
 from argosy.sql.expression.quantified import compare_any, row_in_subquery
-from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
 from argosy.sql.planner.binding.branches import branch_conditions, row_limit
-from argosy.sql.planner.binding.coercion import coerce_operands
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS
-from argosy.sql.planner.binding.site import Site, postgres_rules
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryScope
 
 
@@ -142,7 +140,7 @@ class ClauseBinder:
         if node.kind == "array":
             return self._bind_array(root, outer_scope)
         operands = node.test if isinstance(node.test, tuple) else (node.test,)
-        site = self._context.site(node.dialect, node.operator, node.location)
+        site = self._context.site(node.operator, node.location)
         tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node, site)
         kind = "in rows" if width > 1 else node.kind
         holder = self._register_subquery(kind, root, outer_scope, Field("", Type.BOOLEAN, False))
@@ -215,7 +213,7 @@ def _with_condition(apply: plan.Apply, condition: Expression, parameter: Paramet
 def _is_aggregate(node: Any) -> bool:
     if type(node) is not ast.Call or (node.name in ("min", "max") and len(node.arguments) != 1):
         return False
-    return node.name in AGGREGATES or (node.name == "array_agg" and node.dialect is Dialect.POSTGRES)
+    return node.name in rules_of(node.dialect).aggregates
 
 
 def _aggregate_operands(node: ast.Call) -> list[Any]:
@@ -231,13 +229,13 @@ def _subquery_result(holder: Field | Parameter) -> Operation:
 
 
 def _coerce_in_operands(
-    tests: Sequence[Expression], root: Any, node: ast.Subquery, site: Site | None
+    tests: Sequence[Expression], root: Any, node: ast.Subquery, site: Site
 ) -> tuple[tuple[Expression, ...], Any]:
     """Coerce the left operands of IN or ANY and the subquery's columns to comparable types."""
-    pairs = zip(tests, root.fields, strict=True)
-    coerced, cells = zip(*(coerce_operands("IN", *each, node.location, site) for each in pairs), strict=True)
-    if site is not None and node.kind == "any" and cells[0].type is Type.JSONB:  # It does not compare as its text.
-        coerced, cells = (tuple(map(postgres_rules().in_sort_order, each)) for each in (coerced, cells))
+    rules, pairs = rules_of(node.dialect), zip(tests, root.fields, strict=True)
+    coerced, cells = zip(*(rules.comparable(test, cell, site) for test, cell in pairs), strict=True)
+    if node.kind == "any" and cells[0].type is Type.JSONB:  # It does not compare as its text.
+        coerced, cells = (tuple(map(rules.in_sort_order, each)) for each in (coerced, cells))
     if cells != root.fields:
         fields = (Field(each.name, cell.type, cell.nullable) for each, cell in zip(root.fields, cells, strict=True))
         root = plan.Project(root, cells, tuple(fields))

@@ -23,6 +23,7 @@ from argosy.sql.expression.compiler import Rows, compile_scalar
 from argosy.sql.expression.nodes import Constant, Parameter
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import adapt_literal, assignment_cast
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.insert_rows import target_positions
 from argosy.sql.session.loading import respect_fence
@@ -47,7 +48,7 @@ def insert_literals(
     if not _is_literal_insert(statement):
         return None
     name = statement.table.name
-    if statement.dialect is Dialect.ARGOSY:
+    if rules_of(statement.dialect).ignores_case:
         name = yield from schema.spelling(state.transaction, name)
     table = yield from schema.table(state.transaction, name)
     if table is None:
@@ -79,18 +80,18 @@ def _bind(
     if len(positions) != width:
         raise SqlError("21000", "the number of values does not match the number of target columns")
     columns = [table.columns[each] for each in positions]
-    is_postgres, values = statement.dialect is Dialect.POSTGRES, [list[Any]() for _ in columns]
+    is_declared, values = rules_of(statement.dialect).keeps_declared_types, [list[Any]() for _ in columns]
 
     def convert(rows: list[Any]) -> None:
         for cells, column, converted in zip(zip(*rows, strict=True), columns, values, strict=True):
-            converted += _convert_postgres(cells, column, state) if is_postgres else _convert(cells, column.type)
+            converted += _convert_postgres(cells, column, state) if is_declared else _convert(cells, column.type)
 
     yield from state.workspace.in_slices(convert, list(statement.rows))
     types = tuple(
-        TypeInfo(column.type, not column.not_null or None in each, column.declared if is_postgres else "")
+        TypeInfo(column.type, not column.not_null or None in each, column.declared if is_declared else "")
         for column, each in zip(columns, values, strict=True)
     )
-    key = ("", (table.name, positions, statement.alternative, statement.overriding, types, is_postgres))
+    key = ("", (table.name, positions, statement.alternative, statement.overriding, types, is_declared))
     compiled: Executable | None = schema.plans.get(key)
     if compiled is None:
         template = replace(statement, rows=(tuple(map(ast.Parameter, range(width))),))
@@ -127,7 +128,8 @@ def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: Tran
 def _postgres_converter(source: TypeInfo, target: TypeInfo) -> Callable[[Sequence[Any]], Any]:
     if target.type is Type.ANY:
         raise SqlError("42804", "a column of type ANY needs a plan")
-    return compile_scalar(Site("a column").assign(Parameter(0, source.type, False, declared=source.declared), target))
+    value = Parameter(0, source.type, False, declared=source.declared)
+    return compile_scalar(rules_of(Dialect.POSTGRES).assign(value, target, Site("a column")))
 
 
 @lru_cache(128)

@@ -29,6 +29,7 @@ from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.planner.stored.enums import resolve_enums, resolve_parameters
 from argosy.sql.planner.stored.views import expand_views, load_views
@@ -118,7 +119,7 @@ def build_plan(
 
 
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:
-    if dialect is not Dialect.POSTGRES:
+    if not rules_of(dialect).reports_column_origins:
         return compile_plan(prepared)
     from argosy.sql.executor.system.origins import compile_with_origins
 

@@ -79,10 +79,10 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     """Create a table, whose storage is unpublished until the commit. Returns whether it is new."""
     schema, transaction, name = context.schema, context.transaction, statement.table.name
     old = yield from schema.table(transaction, name)
-    for key in statement.foreign_keys if context.is_postgres and old is None else ():
+    for key in statement.foreign_keys if old is None and not context.rules.accepts_sqlite_scripts else ():
         if key.parent.name != name:  # Only SQLite's scripts reference a table that they create later.
             yield from context.table(key.parent)
-    yield from create_table(statement, context.state, context.rng, context.is_postgres)
+    yield from create_table(statement, context.state, context.rng, context.rules.shortens_names)
     new = None if old is not None else (yield from schema.table(transaction, name))
     if new is not None:
         context.loading.add_storage(table_prefix(new.storage_id))

@@ -58,12 +58,14 @@ def execute_utility(
             yield from set_constraints(statement, schema, state)
             return Result(())
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
-    is_new = context.is_postgres or isinstance(parsed.statement, TypeChange) or creates_non_finite(parsed)
+    is_new = (
+        context.rules.needs_postgres_version or isinstance(parsed.statement, TypeChange) or creates_non_finite(parsed)
+    )
     if is_new or needs_postgres_version(parsed.statement):
         yield from require_postgres_version(engine)
-    text = parsed.text if context.is_postgres else (yield from respelled_text(context, parsed.statement, parsed.text))
-    if text != parsed.text:
-        parsed = engine.parse(text)
+    if context.rules.ignores_case:
+        text = yield from respelled_text(context, parsed.statement, parsed.text)
+        parsed = parsed if text == parsed.text else engine.parse(text)
     return Result((), (yield from change_schema(parsed, params, context)))
 
 

@@ -11,7 +11,7 @@ from prompt_toolkit.completion import CompleteEvent, Completer, Completion, Path
 from prompt_toolkit.document import Document
 
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.planner.binding.registry import functions_of
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.formats import FORMATTERS
 from argosy.sql.shell.console.splitter import is_command
@@ -92,7 +92,7 @@ class SqlCompleter(Completer):
         yield from (column.name for each in tables if each.name in mentioned for column in each.columns)
         yield from (each.name for each in tables)
         yield from keywords
-        yield from functions_of(Dialect.ARGOSY).public_names()
+        yield from rules_of(Dialect.ARGOSY).functions.public_names()
         yield from (column.name for each in tables if each.name not in mentioned for column in each.columns)
 
 

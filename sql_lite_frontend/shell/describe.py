@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.values import ilike
-from argosy.sql.planner.binding.registry import functions_of
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.dml import column_default
 from argosy.sql.shell.console.arguments import find_table, parse_name, parse_name_list, split_word
 from argosy.sql.shell.console.errors import ShellError
@@ -134,7 +134,7 @@ def list_indexes(shell: "Shell", _: str) -> None:
 
 def list_functions(shell: "Shell", _: str) -> None:
     """List all functions, with a row per overload. Aggregates and special forms get one row without types."""
-    registry, rows = functions_of(Dialect.ARGOSY), []
+    registry, rows = rules_of(Dialect.ARGOSY).functions, []
     for name in registry.public_names():
         overloads = [each for each in registry.overloads.get(name, ()) if not each.is_exact]
         rows += [(name, ", ".join(map(str, each.argument_types)), str(each.return_type)) for each in overloads]

@@ -23,9 +23,10 @@ from argosy.node.transport.address import is_loopback
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.runtime.sql_workspace import system_workspace
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import Backend, Role
-from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
@@ -42,7 +43,7 @@ _PID_BYTES: Final = 4
 
 async def serve(gateway: Gateway, listener: socket.socket) -> None:
     """Serve until cancelled."""
-    postgres_rules()  # Otherwise the first statement would import them, while all others wait.
+    rules_of(Dialect.POSTGRES)  # Otherwise the first statement would import them, while all others wait.
     server = _Server(gateway, is_public=not is_loopback(listener.getsockname()[0]))
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:

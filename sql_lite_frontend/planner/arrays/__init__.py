@@ -1,4 +1,4 @@
-"""The type rules of arrays in PostgreSQL's dialect. sql_lite_frontend/planner/postgres/library.py loads them.
+"""The type rules of arrays in PostgreSQL's dialect. sql_lite_frontend/planner/postgres/rules.py loads them.
 
 operands.py     the types of array arguments, and expressions that are applied to each element
 calls.py        constructors, subscripts, operators and functions

@@ -5,7 +5,6 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from argosy.sql.base.arrays import Array, element_declared, stack
-from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import Type, TypeInfo
@@ -26,7 +25,7 @@ from argosy.sql.planner.binding.coercion import strict, to_result
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.calls import bind_postgres_call
-from argosy.sql.planner.postgres.casts import TEXT, coerce, implicit, is_untyped, type_of, unify
+from argosy.sql.planner.postgres.casts import TEXT, coerce, coerce_to_declared, implicit, is_untyped, type_of, unify
 
 
 class Polymorphic(NamedTuple):
@@ -159,7 +158,13 @@ def _set_members(document: Expression, parts: Arguments, site: Site) -> Expressi
     jsonb = named_type("jsonb").info
     for steps, value in _assignments(parts):
         path = (coerce(each, INT4.info if each.type is Type.INTEGER else TEXT, Mode.IMPLICIT, site) for each in steps)
-        document = _call("set_member", (document, site.assign(value, jsonb), *path), jsonb, assign_member, False)
+        document = _call(
+            "set_member",
+            (document, coerce_to_declared(value, jsonb, Mode.ASSIGNMENT, site), *path),
+            jsonb,
+            assign_member,
+            False,
+        )
     return document
 
 
@@ -172,7 +177,10 @@ def _set_elements(args: Arguments, site: Site) -> Expression:
     element, parts = element_of(array), [array]
     for steps, value in _assignments(args[1:]):
         subscripts = bind_postgres_call("array", _subscripts(steps, site), site)
-        parts += subscripts, site.assign(value, ColumnType(element.type, declared=element.declared))
+        parts += (
+            subscripts,
+            coerce_to_declared(value, TypeInfo(element.type, True, element.declared), Mode.ASSIGNMENT, site),
+        )
     return _call("set_elements", tuple(parts), TypeInfo(array.type, True, array.declared), shapes.set_elements, False)
 
 

@@ -31,7 +31,8 @@ from argosy.sql.planner.binding.coercion import (
     unify_types,
 )
 from argosy.sql.planner.binding.overloads import bind_overload
-from argosy.sql.planner.binding.registry import Arguments, form, functions_of
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 
 _NUMBER = tuple(in_argosy("number", "float8", "float8", float).overloads())
@@ -53,7 +54,7 @@ def bind_call(name: str, args: Arguments, location: int, source: Callable[..., E
 
 
 def _resolve_call(args: Arguments, site: Site) -> Expression:
-    return functions_of(Dialect.ARGOSY).bind_form(args, site) or bind_overloaded(args, site)
+    return rules_of(Dialect.ARGOSY).functions.bind_form(args, site) or bind_overloaded(args, site)
 
 
 def bind_overloaded(args: Arguments, site: Site) -> Expression:
@@ -70,7 +71,7 @@ def _unknown_function_error(name: str, args: tuple[Expression, ...], location: i
     types = ", ".join(str(each.type) for each in args)
     overloads = [each for each in OVERLOADS.get(name, ()) if not each.is_exact]
     if not overloads:
-        known = functions_of(Dialect.ARGOSY).public_names()
+        known = rules_of(Dialect.ARGOSY).functions.public_names()
         suggestions = get_close_matches(name, known, 1, SUGGESTION_CUTOFF)
         hint = f"did you mean {suggestions[0]}?" if suggestions else "list the functions with \\df in argosy sql"
         hint = UNSUPPORTED_HINTS.get(f"{name.upper()}()", hint)

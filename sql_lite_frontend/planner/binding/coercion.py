@@ -7,7 +7,7 @@ from operator import itemgetter
 from typing import Any
 
 from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.declared import has_own_order, make_fit, padded_length
+from argosy.sql.base.declared import make_fit, padded_length
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.enums import is_enum, is_reference, type_label, unresolved_error
 from argosy.sql.base.errors import SqlError
@@ -28,7 +28,8 @@ from argosy.sql.functions import exact
 from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
-from argosy.sql.planner.binding.site import Site, UntypedParameter, postgres_rules
+from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import Site, UntypedParameter
 
 # The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
 _SQLITE_TIME_SOURCES = ("now", "moment")
@@ -68,7 +69,7 @@ def cast(expression: Expression, sql_type: Type, location: int) -> Expression:
     if expression.type is sql_type:
         return expression
     if expression.type is Type.UNKNOWN:
-        return Site("a cast", location).assign(expression, TypeInfo(sql_type))
+        return rules_of(Dialect.POSTGRES).assign(expression, TypeInfo(sql_type), Site("a cast", location))
     if sql_type is Type.NUMERIC and isinstance(expression, Operation) and expression.exact is not None:
         expression = expression.exact
     if not can_cast(expression.type, sql_type):
@@ -139,9 +140,7 @@ def to_result(expression: Expression) -> Expression:
 
 def sort_value(expression: Expression, item: ast.OrderByItem) -> Expression:
     """Return the value that an item of ORDER BY sorts by, given its bound expression."""
-    if item.dialect is Dialect.POSTGRES and (expression.type is Type.JSONB or has_own_order(expression.declared)):
-        expression = postgres_rules().in_sort_order(expression)
-    return expression
+    return rules_of(item.dialect).in_sort_order(expression)
 
 
 def ordered_input(value: Expression, keys: Sequence[Expression], items: Sequence[ast.OrderByItem]) -> Expression:
@@ -273,16 +272,14 @@ def strict(name: str, arguments: tuple[Expression, ...], sql_type: Type, functio
     return Operation(name, arguments, sql_type, any(each.nullable for each in arguments), function)
 
 
-def unify_types(
-    expressions: Sequence[Expression], location: int, context: str, site: Site | None = None
-) -> tuple[tuple[Expression, ...], Type]:
+def unify_types(expressions: Sequence[Expression], location: int, context: str) -> tuple[tuple[Expression, ...], Type]:
     """Cast the expressions to their common type, and return them with that type. Raises 42804 if there is none.
 
-    With `site`, PostgreSQL's rules apply, and the results also have one declared type.
+    Only PostgreSQL's dialect has UNKNOWN values, so its rules apply if there is one.
     """
-    if site is not None or any(each.type is Type.UNKNOWN for each in expressions):
-        values, common = postgres_rules().unify(expressions, site or Site(context, location))
-        return values, common.type
+    if any(each.type is Type.UNKNOWN for each in expressions):
+        values = rules_of(Dialect.POSTGRES).unify(expressions, Site(context, location))
+        return values, values[0].type
     sql_type, expressions = Type.NULL, adapt_literals(expressions)
     numeric = next((each for each in expressions if each.type is Type.NUMERIC), None)
     if numeric is not None:
@@ -309,16 +306,10 @@ def bind_comparison(name: str, left: Expression, right: Expression, location: in
     return Operation(name, (left, right), Type.BOOLEAN, left.nullable or right.nullable)
 
 
-def coerce_operands(
-    name: str, left: Expression, right: Expression, location: int, site: Site | None = None
-) -> tuple[Expression, Expression]:
-    """Coerce both operands to comparable types. Numbers of different types compare exactly, without a cast.
-
-    With `site`, PostgreSQL's rules apply.
-    """
-    if site is not None or Type.UNKNOWN in (left.type, right.type):
-        left, right = postgres_rules().comparable(left, right, site or Site(name, location))
-        return left, right
+def coerce_operands(name: str, left: Expression, right: Expression, location: int) -> tuple[Expression, Expression]:
+    """Coerce both operands to comparable types. Numbers of different types compare exactly, without a cast."""
+    if Type.UNKNOWN in (left.type, right.type):
+        return rules_of(Dialect.POSTGRES).comparable(left, right, Site(name, location))
     left, right = adapt_literals((left, right))
     left, right = _meet_operand(left, right), _meet_operand(right, left)
     if left.type in NUMBER_TYPES and right.type in NUMBER_TYPES:

@@ -6,7 +6,6 @@ An entry is a `Function` if signatures describe its types (sql_lite_frontend/fun
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.expression.nodes import Expression
@@ -72,13 +71,3 @@ class Registry:
         """Return the sorted names of the functions that users call, including the aggregates."""
         names = (name for name in {*self.overloads, *self.forms} if not any(e.internal for e in self._entries(name)))
         return sorted({*AGGREGATES, *filter(str.isidentifier, names)})
-
-
-@cache
-def functions_of(dialect: Dialect) -> Registry:
-    """Return the registry of a dialect. It is imported on first use, because its entries call back into the binder."""
-    if dialect is Dialect.POSTGRES:
-        from argosy.sql.planner.postgres.library import REGISTRY
-    else:
-        from argosy.sql.planner.binding.library import REGISTRY
-    return REGISTRY

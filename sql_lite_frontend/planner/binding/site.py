@@ -1,28 +1,15 @@
-"""The context of a call or a conversion in PostgreSQL's dialect, and parameters whose type is still to be inferred.
-
-The rules themselves are in sql_lite_frontend/planner/postgres/, which is imported only when a statement needs it.
-"""
+"""The context of a call or a conversion, and parameters whose type is still to be inferred."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC
-from functools import cache
 from operator import attrgetter
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter
 
 _read_zone = attrgetter("zone")
-
-
-@cache
-def postgres_rules() -> Any:
-    """Import and return sql_lite_frontend/planner/postgres/library.py."""
-    from argosy.sql.planner.postgres import library
-
-    return library
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,12 +35,6 @@ class Site:
         if self.source is None:
             return Constant(UTC, Type.NULL)
         return Operation("time_zone", (self.source(),), Type.NULL, False, _read_zone)
-
-    def assign(self, value: Expression, target: Any) -> Expression:
-        """Apply the assignment cast to a `TypeInfo` or to the type of a column. Raises 42804."""
-        rules = postgres_rules()
-        converted: Expression = rules.coerce_to_declared(value, target, rules.Mode.ASSIGNMENT, self)
-        return converted
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,5 +8,5 @@ enums.py         the functions of enum types
 forms.py         functions that take values of any type, and the clock
 connection.py    the functions that sleep or take advisory locks
 aggregates.py    the arguments and result types of aggregates
-library.py       the binder's entry point, and the registry of all functions
+rules.py         the implementation of `DialectRules`, and the registry of all functions
 """

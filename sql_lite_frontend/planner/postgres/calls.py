@@ -11,7 +11,8 @@ from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.postgres.conversions import Mode, find_conversion
 from argosy.sql.functions.postgres.overloads import ANY, Candidate, Types, best_overloads
 from argosy.sql.planner.binding.coercion import to_client_type
-from argosy.sql.planner.binding.registry import Arguments, form, functions_of
+from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.casts import coerce, implicit, is_untyped, resolve_unknown, type_of
@@ -22,7 +23,7 @@ def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
     site = site if site.name == name else Site(name, site.location, site.source)
     args = tuple(to_client_type(each) if each.type in (Type.ANY, Type.EXACT_REAL) else each for each in args)
     bound = (
-        functions_of(Dialect.POSTGRES).bind_form(args, site)
+        rules_of(Dialect.POSTGRES).functions.bind_form(args, site)
         or bind_overloaded(args, site)
         or _cast_function(args, site)
     )
@@ -33,12 +34,12 @@ def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
 
 @lru_cache(4096)
 def _candidates(name: str, actual: Types) -> Sequence[Candidate]:
-    return best_overloads(name, functions_of(Dialect.POSTGRES).overloads[name], actual)
+    return best_overloads(name, rules_of(Dialect.POSTGRES).functions.overloads[name], actual)
 
 
 def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
     """Bind the overload of `site.name` that fits best, or return None if none fits. Raises 42725."""
-    if site.name not in functions_of(Dialect.POSTGRES).overloads:
+    if site.name not in rules_of(Dialect.POSTGRES).functions.overloads:
         return None
     if not (candidates := _candidates(site.name, tuple(map(type_of, args)))):
         return None

@@ -1,22 +1,18 @@
 """Binding of aggregate calls."""
 
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.functions.aggregate import AGGREGATES, STRING_AGGREGATES, aggregate_type
+from argosy.sql.functions.aggregate import STRING_AGGREGATES, aggregate_type
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import (
-    cast,
-)
+from argosy.sql.planner.binder import cast
 from argosy.sql.planner.binding.coercion import assignment_cast, ordered_input, strict
-from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.subquery import ClauseBinder
 
 
@@ -27,20 +23,18 @@ class AggregateBinder:
     """
 
     def __init__(self, row_binder: ClauseBinder) -> None:
-        self._row_binder = row_binder
+        self.row_binder = row_binder
         self.repeats_volatile = False
         self.aggregates: dict[plan.Aggregate, Field] = {}
 
     def bind(self, node: Any) -> Expression | None:
         """Register an aggregate call and return its result. Returns None for any other node."""
-        if isinstance(node, ast.Call) and node.name == "array_agg" and node.dialect is Dialect.POSTGRES:
-            from argosy.sql.planner.arrays.aggregate import bind_array_agg
-
-            return self._field(*bind_array_agg(node, self._row_binder.bind))
-        if not isinstance(node, ast.Call) or node.name not in AGGREGATES:
+        if not isinstance(node, ast.Call) or node.name not in (rules := rules_of(node.dialect)).aggregates:
             return None
-        if node.dialect is Dialect.POSTGRES and not any(isinstance(each, ast.Star) for each in node.arguments):
-            return self._bind_postgres(node)
+        return rules.bind_aggregate(node, self)
+
+    def bind_by_storage_type(self, node: ast.Call) -> Expression | None:
+        """Bind an aggregate whose result depends only on the storage type of its argument."""
         if len(node.arguments) != 1 + (node.name in STRING_AGGREGATES and len(node.arguments) > 1):
             if node.name in ("min", "max") and node.arguments:
                 return None  # With several arguments, these mean LEAST and GREATEST.
@@ -52,7 +46,7 @@ class AggregateBinder:
                     "42601", f"* is only allowed in count(*), not in this call of {node.name}", inner.location
                 )
             return self.aggregates.setdefault(plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False))
-        argument = self._row_binder.bind(inner)
+        argument = self.row_binder.bind(inner)
         if argument.type is Type.ANY and aggregate_type(node.name, Type.ANY) is None:
             argument = cast(argument, Type.REAL, node.location)
         kind = aggregate_type(node.name, argument.type)
@@ -67,15 +61,9 @@ class AggregateBinder:
         separator = None
         if node.name in STRING_AGGREGATES:
             argument, separator = self._with_separator(cast(argument, Type.TEXT, node.location), rest, node.location)
-        return self._register(node, node.name, argument, TypeInfo(kind, True, declared), separator)
+        return self.register(node, node.name, argument, TypeInfo(kind, True, declared), separator)
 
-    def _bind_postgres(self, node: ast.Call) -> Expression:
-        args = tuple(self._row_binder.bind(each) for each in node.arguments)
-        site = self._row_binder.binder.site(node.name, node.location)
-        bound: Expression = postgres_rules().bind_aggregate(args, partial(self._register, node), site)
-        return bound
-
-    def _register(
+    def register(
         self,
         node: ast.Call,
         name: str,
@@ -86,13 +74,14 @@ class AggregateBinder:
     ) -> Field:
         """Return the field for an aggregate of `argument` with the DISTINCT and the ORDER BY of `node`."""
         if node.order_by:
-            keys = [self._row_binder.bind(each.expression) for each in node.order_by]
+            keys = [self.row_binder.bind(each.expression) for each in node.order_by]
             argument = ordered_input(argument, keys, node.order_by)
         order = tuple((each.descending, each.nulls_first) for each in node.order_by)
         aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator)
-        return self._field(aggregate, Field(name, result.type, name != "count", declared=result.declared))
+        return self.field(aggregate, Field(name, result.type, name != "count", declared=result.declared))
 
-    def _field(self, aggregate: plan.Aggregate, result: Field) -> Field:
+    def field(self, aggregate: plan.Aggregate, result: Field) -> Field:
+        """Register an aggregate, and return `result` or the field of an equal aggregate."""
         if self.repeats_volatile and aggregate.argument is not None and nodes.is_volatile(aggregate.argument):
             aggregate = replace(aggregate, copy=sum(replace(each, copy=0) == aggregate for each in self.aggregates))
         return self.aggregates.setdefault(aggregate, result)
@@ -101,7 +90,7 @@ class AggregateBinder:
         """Return the input of a string aggregate and its separator. A separator that varies is part of the input."""
         if not rest:
             return value, ","
-        separator = assignment_cast(self._row_binder.bind(rest[0]), Type.TEXT, "the separator", location)
+        separator = assignment_cast(self.row_binder.bind(rest[0]), Type.TEXT, "the separator", location)
         if isinstance(separator, Constant):
             return value, separator.value or ""
         separator = Operation("coalesce", (separator, Constant("", Type.TEXT)), Type.TEXT, False)

@@ -13,14 +13,14 @@ from argosy.sql.planner.binder import (
     Scope,
     bind_comparison,
 )
-from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope, Tables
-from argosy.sql.planner.query.generators import plan_table_function
 from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.query.with_queries import plan_with_query
 from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
 from argosy.sql.planner.subquery import ClauseBinder
+from argosy.sql.planner.system.tables import system_scan
 
 
 def table_scan(name: ast.TableName, tables: Tables, nullable: bool = False) -> plan.Scan:
@@ -105,7 +105,7 @@ class FromPlanner:
             self.primary_keys[item.alias] = scan.table.primary_key
             return Relation(scan, (item.alias,), scan.visible_fields)
         if isinstance(item, ast.SystemTable):
-            system: plan.SystemScan = postgres_rules().system_scan(item, self._context, nullable)
+            system = system_scan(item, self._context, nullable)
             if system.fields[0].name == "oid":
                 self.primary_keys[item.alias] = (0,)
             return Relation(system, (item.alias,), system.fields)
@@ -118,7 +118,7 @@ class FromPlanner:
 
     def _query(self, item: ast.DerivedTable | ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
         if isinstance(item, ast.TableFunction):
-            return plan_table_function(self._context, item, outer_scope)
+            return rules_of(item.call.dialect).plan_table_function(self._context, item, outer_scope)
         if item.lateral:  # For the WITH queries that it reads, it is one level further in, like any other subquery.
             outer_scope = OuterScope(self._context, QueryScope(outer_scope))
         if item.is_cte and outer_scope is not None:

@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import bind_call, cast, unify_types
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.query.set_operations import apply_order_and_limit, balanced_union, unify_operands
@@ -27,10 +27,10 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
     anchor = context.plan_query(context, query.anchor, outer_scope)
     names = apply_column_aliases(query.columns, anchor.columns, query.location)
     position = context.new_parameter(Field("", Type.NULL, False), query.name).position
-    site = context.site(query.dialect, "UNION", query.location)
+    rules, site = rules_of(query.dialect), context.site("UNION", query.location)
 
     def column_types(root: Any) -> list[tuple[Type, str]]:
-        return [(each.type, each.declared if site else "") for each in root.fields]
+        return [(each.type, each.declared if rules.keeps_declared_types else "") for each in root.fields]
 
     types, init_plan_count = column_types(anchor.root), len(context.init_plans)
     for _ in range(TYPE_ROUNDS_MAX):
@@ -41,7 +41,7 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
         context.work_tables.append(plan.WorkTable(query.name, position, fields))
         steps = [_plan_step(context, query, each, outer_scope) for each in query.steps]
         context.work_tables.pop()
-        first, *rest = unify_operands([anchor, *steps], "union", query.location, site)
+        first, *rest = unify_operands([anchor, *steps], rules, site)
         produced = column_types(balanced_union([first, *rest]))
         if produced == types:
             node = plan.Recursive(query.name, query.all, first, balanced_union(rest), position, fields)
@@ -64,12 +64,8 @@ def _plan_step(
     return planned
 
 
-def plan_table_function(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
-    """Plan a function in FROM. Its arguments can use the columns of `outer_scope`."""
-    if item.call.dialect is Dialect.POSTGRES:
-        from argosy.sql.planner.sets.from_items import plan_function_item
-
-        return plan_function_item(context, item, outer_scope)
+def plan_series(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
+    """Plan `generate_series`, the only function in FROM that Argosy's dialect has."""
     name, location = item.call.name, item.location
     if name != "generate_series":
         hint = "generate_series is the only function that returns rows"

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import bind_call, spelling_of
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.system.nodes import ImplicitField
 
 FieldPair = tuple[Field, Field]
@@ -73,7 +73,7 @@ def _named(fields: Sequence[Field], column: ast.Column) -> list[Field]:
 def merge_columns(joined: Relation, pairs: Sequence[FieldPair], join: ast.Join) -> Relation:
     """Let each common column appear once. PostgreSQL lists the common columns first."""
     merged = _merge_in_place(joined, pairs, join.kind, join.table.location)
-    if join.dialect is not Dialect.POSTGRES or not pairs:
+    if not pairs or not rules_of(join.dialect).lists_common_columns_first:
         return merged
     others = [each for each in joined.visible if not any(each in pair for pair in pairs)]
     common = {each.name: each for each in merged.fields if each not in merged.hidden and each not in others}

@@ -16,6 +16,7 @@ from argosy.sql.planner.binder import (
     coerce_number,
     unify_types,
 )
+from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.outputs import finish_query, output_field, resolve_ordinal
@@ -34,16 +35,14 @@ def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope
             raise SqlError(
                 "42601", f"VALUES rows must have the same length: expected {width}, got {len(cells)}", cells[0].location
             )
-    site = context.site(query.dialect, "VALUES", query.location)
+    rules, site = rules_of(query.dialect), context.site("VALUES", query.location)
     columns = [
-        unify_types(
-            [row[position] for row in rows], query.rows[0][position].location, f"column {position + 1} of VALUES", site
-        )[0]
-        for position in range(width)
+        rules.unify(column, site, Site(f"column {position + 1} of VALUES", query.rows[0][position].location))
+        for position, column in enumerate(zip(*rows, strict=True))
     ]
     names = tuple(f"column{position + 1}" for position in range(width))
     fields = tuple(_values_field(column, name) for column, name in zip(columns, names, strict=True))
-    if site is not None:
+    if rules.keeps_declared_types:
         fields = tuple(replace(each, declared=column[0].declared) for each, column in zip(fields, columns, strict=True))
     node = plan.Values(fields, tuple(zip(*columns, strict=True)))
     return apply_order_and_limit(context, _with_subqueries(context, node, clause), names, query)
@@ -72,9 +71,7 @@ def plan_set_operation(
     """Plan a UNION, INTERSECT or EXCEPT, using `plan_operand` for each operand."""
     parts = [plan_operand(each) for each in query.operands]
     names = parts[0].columns
-    operands = unify_operands(
-        parts, query.operator, query.location, context.site(query.dialect, query.operator.upper(), query.location)
-    )
+    operands = unify_operands(parts, rules_of(query.dialect), context.site(query.operator.upper(), query.location))
     if query.operator != "union":
         node = _left_deep_tree(operands, query)
     else:
@@ -92,26 +89,21 @@ def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
     return root if cells == root.expressions else plan.Project(root.source, cells, fields)
 
 
-def unify_operands(parts: Sequence[QueryPlan], operator: str, location: int, site: Site | None) -> list[Any]:
+def unify_operands(parts: Sequence[QueryPlan], rules: DialectRules, site: Site) -> list[Any]:
     """Return the operands' plans, cast so that each column has one type in all of them. Raises 42601 or 42804."""
-    roots = [each.root for each in parts]
+    roots, location = [each.root for each in parts], site.location
     for root in roots[1:]:
         if len(root.fields) != len(roots[0].fields):
             widths = f"{len(roots[0].fields)} and {len(root.fields)}"
-            raise SqlError(
-                "42601", f"{operator.upper()} operands have different numbers of columns: {widths}", location
-            )
-    if site is not None:
-        unified = (
-            unify_types(each, location, site.name, site)[0] for each in zip(*(p.values for p in parts), strict=True)
-        )
+            raise SqlError("42601", f"{site.name} operands have different numbers of columns: {widths}", location)
+    if rules.keeps_declared_types:
+        unified = (rules.unify(each, site) for each in zip(*(part.values for part in parts), strict=True))
         return list(map(_with_cells, roots, zip(*unified, strict=True))) or roots
     columns = zip(*(root.fields for root in roots), strict=True)
     numerics = [next((each for each in column if each.type is Type.NUMERIC), None) for column in columns]
     roots = [_coerce_literals(root, numerics) for root in roots]
-    context_suffix = f"of {operator.upper()}"
     column_types = [
-        unify_types([root.fields[position] for root in roots], location, f"column {position + 1} {context_suffix}")[1]
+        unify_types([root.fields[position] for root in roots], location, f"column {position + 1} of {site.name}")[1]
         for position in range(len(roots[0].fields))
     ]
     operands = []

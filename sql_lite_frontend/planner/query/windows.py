@@ -15,9 +15,9 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Scope, assignment_cast, bind_call, cast, unify_types
-from argosy.sql.planner.binding.coercion import coerce_operands, sort_value, unknown_as_text
-from argosy.sql.planner.binding.site import postgres_rules
+from argosy.sql.planner.binder import Scope, assignment_cast, cast
+from argosy.sql.planner.binding.coercion import sort_value, unknown_as_text
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.outputs import output_field
@@ -160,11 +160,8 @@ class WindowPlanner:
         if offset.type is Type.UNKNOWN:
             offset = cast(offset, keys[0].type if keys[0].type in NUMBER_TYPES else Type.INTERVAL, location)
         operator = "+" if (bound.direction > 0) is not window.order_by[0].descending else "-"
-        site = self._context.site(window.order_by[0].dialect, operator, location)
-        if site is not None and keys[0].type is Type.REAL:  # PostgreSQL's arithmetic accepts NaN and infinity.
-            limit = postgres_rules().bind_postgres_call(operator, (keys[0], offset), site)
-            return plan.FrameBound(bound.direction, self._input(limit), self._input(keys[0]))
-        key, limit = coerce_operands("RANGE", keys[0], bind_call(operator, (keys[0], offset), location), location)
+        rules = rules_of(window.order_by[0].dialect)
+        key, limit = rules.range_bound(keys[0], offset, self._context.site(operator, location))
         return plan.FrameBound(bound.direction, self._input(limit), self._input(key))
 
     def _integer(self, value: Expression, context: str, location: int) -> Field:
@@ -180,16 +177,16 @@ class WindowPlanner:
                 "42809", f"{name} is not an aggregate function, and takes only plain arguments", call.location
             )
         values = [self._bind_value(each) for each in call.arguments]
-        site = self._context.site(call.dialect, name, call.location)
+        rules, site = rules_of(call.dialect), self._context.site(name, call.location)
         if name in RANK_TYPES:
             return plan.WindowCall(name, (), frame), Field(name, RANK_TYPES[name], False)
-        if site is not None and (position := int(name != "ntile")) < len(values):
-            values[position] = site.assign(values[position], TypeInfo(Type.INTEGER, True, "INT4"))
+        if (position := int(name != "ntile")) < len(values):
+            values[position] = rules.assign(values[position], TypeInfo(Type.INTEGER, True, "INT4"), site)
         if name == "ntile":
             arguments = [self._integer(values[0], name, call.location)]
         elif name in ("lag", "lead"):
             value, offset, default = values + [Constant(1, Type.INTEGER), Constant(None, Type.NULL)][len(values) - 1 :]
-            (value, default), _ = unify_types((value, default), call.location, name, site)
+            value, default = rules.unify((value, default), site)
             arguments = [self._input(value), self._integer(offset, name, call.location), self._input(default)]
         else:
             arguments = [
@@ -198,7 +195,10 @@ class WindowPlanner:
             ]
         typed = arguments[2] if arguments[0].type is Type.NULL and len(arguments) == 3 else arguments[0]
         return plan.WindowCall(name, tuple(arguments), frame), Field(
-            name, typed.type, True, declared="INT4" if site and name == "ntile" else typed.declared
+            name,
+            typed.type,
+            True,
+            declared="INT4" if rules.keeps_declared_types and name == "ntile" else typed.declared,
         )
 
     def _bind_aggregate(self, call: ast.Call, frame: plan.Frame) -> tuple[dict[plan.WindowCall, Field], Expression]:

@@ -13,7 +13,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
-from argosy.sql.planner.binding.registry import functions_of
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import FurtherScope, OuterScope, PlanContext, QueryPlan
 from argosy.sql.planner.stored.views import find_nodes
 
@@ -26,7 +26,7 @@ def plan_with_query(
         return _read_shared(*shared)
     used = OuterScope(context, Scope())
     query = context.plan_query(context, item.query, outer_scope and FurtherScope(used, outer_scope))
-    if not any(functions_of(each.dialect).is_volatile(each.name) for each in find_nodes(item.query, ast.Call)):
+    if not any(rules_of(each.dialect).functions.is_volatile(each.name) for each in find_nodes(item.query, ast.Call)):
         return _fenced(query) if definition.materialized else query
     recursions = {each.position for each in context.work_tables} - {each.position for each in context.init_plans}
     is_correlated = bool(used.inherited or recursions & plan.work_tables_read(query.root))

@@ -9,7 +9,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field, FunctionValue
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binding.registry import functions_of
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.postgres.casts import resolve_unknown
 from argosy.sql.planner.sets.records import bind_json_records
@@ -48,7 +48,7 @@ def _bind(call: ast.Call, clause: ClauseBinder) -> plan.SetCall:
         return bind_json_records(
             tuple(map(clause.bind, inner.arguments)), columns, clause.binder.site(inner.name, call.location)
         )
-    if (bind_call := functions_of(call.dialect).set_function(call.name)) is not None:
+    if (bind_call := rules_of(call.dialect).functions.set_function(call.name)) is not None:
         return bind_call(tuple(map(clause.bind, call.arguments)), clause.binder.site(call.name, call.location))
     value = resolve_unknown(clause.bind(call))
     return plan.SetCall(call.name, (value,), (Field("", value.type, True, declared=value.declared),), _one_row, False)

@@ -16,14 +16,9 @@ from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import implicit, is_untyped, type_of
+from argosy.sql.planner.sets.select_list import misplaced
 
 RowFunction = Callable[..., Iterable[tuple[Any, ...]]]
-
-
-def misplaced(site: Site) -> SqlError:
-    """Return the error for a set-returning function outside FROM and the select list."""
-    hint = "call it in FROM, where it can use the columns of the tables before it"
-    return SqlError("0A000", f"set-returning function {site.name} is not allowed here", site.location, hint)
 
 
 def _refuse(_: Arguments, site: Site) -> Expression:

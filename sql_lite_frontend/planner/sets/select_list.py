@@ -4,13 +4,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
-from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import sort_value
-from argosy.sql.planner.binding.registry import functions_of
+from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -40,17 +41,17 @@ class SetPlanner:
 
     def bind(self, node: Any, clause: ClauseBinder) -> Expression | None:
         """Register a set-returning call and return its value. Returns None for any other node."""
-        if clause is not self.clause or type(node) is not ast.Call or node.dialect is not Dialect.POSTGRES:
+        if clause is not self.clause or type(node) is not ast.Call:
             return None
-        from argosy.sql.planner.sets.functions import misplaced
-        from argosy.sql.planner.sets.records import as_record
-
+        functions = rules_of(node.dialect).functions
         if node.name in ("case", "coalesce"):  # Their arguments are not always evaluated.
             for each in _calls_in(node):
-                if functions_of(node.dialect).set_function(each.name):
+                if functions.set_function(each.name):
                     raise misplaced(clause.binder.site(each.name, each.location))
-        if (bind_call := functions_of(node.dialect).set_function(node.name)) is None:
+        if (bind_call := functions.set_function(node.name)) is None:
             return None
+        from argosy.sql.planner.sets.records import as_record  # It needs the rules that have such functions.
+
         call = bind_call(tuple(map(clause.bind, node.arguments)), clause.binder.site(node.name, node.location))
         key = call.name, call.arguments
         if key not in self._values:
@@ -79,6 +80,12 @@ class SetPlanner:
             )
         self._pending = []
         return source
+
+
+def misplaced(site: Site) -> SqlError:
+    """Return the error for a set-returning function outside FROM and the select list."""
+    hint = "call it in FROM, where it can use the columns of the tables before it"
+    return SqlError("0A000", f"set-returning function {site.name} is not allowed here", site.location, hint)
 
 
 def distinct_on(source: Any, order: Sequence[Expression], items: Sequence[ast.OrderByItem], count: int) -> Any:

@@ -5,15 +5,13 @@ from collections.abc import Callable
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
-from argosy.sql.base.types import Type
 from argosy.sql.expression.compiler import Rows, compile_projection
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.parser import ast
-from argosy.sql.parser.stored import postgres_source
-from argosy.sql.planner.binder import Binder, Scope, cast
-from argosy.sql.planner.binding.coercion import is_sqlite_time
-from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.columns import coerce_to_column, column_default, enforce_not_null
+from argosy.sql.parser.stored import stored_dialect
+from argosy.sql.planner.binder import Binder, Scope
+from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.columns import column_default, enforce_not_null
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
@@ -59,21 +57,6 @@ def default_sequence(column: Column) -> str:
     return nextval_sequence(parse_stored_expression(column.default_text)) if column.default_text else ""
 
 
-def coerce_default(column: Column, value: Expression, location: int, site: Site | None = None) -> Expression:
-    """Convert a default to its column's type. Unlike a value in INSERT, any default can become TEXT.
-
-    `site` selects PostgreSQL's rules.
-    """
-    if (
-        site is None
-        and column.type is Type.TEXT
-        and value.type not in (Type.NULL, Type.BLOB)
-        and not is_sqlite_time(value)
-    ):
-        value = cast(value, Type.TEXT, location)
-    return coerce_to_column(column, value, location, site)
-
-
 def bind_default(column: Column, context: PlanContext) -> Expression:
     """Return the value of a column that a row leaves out. It raises 23502 if that is a forbidden NULL."""
     text = nextval_text(column.sequence) if column.identity else column.default_text
@@ -83,10 +66,8 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
 
 
 def _bind_stored(column: Column, text: str, binder: Binder) -> Expression:
-    site = None if postgres_source(text) is None else binder.site("DEFAULT", -1)
-    return coerce_default(
-        column, binder.bind(resolve_default(parse_stored_expression(text), column.declared)), -1, site
-    )
+    value = binder.bind(resolve_default(parse_stored_expression(text), column.declared))
+    return rules_of(stored_dialect(text)).to_default(column, value, binder.site("DEFAULT", -1))
 
 
 def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:

@@ -6,12 +6,12 @@ from functools import lru_cache
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_source, postgres_source
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX, row_key_sequence, row_key_view, sequence_view
 from argosy.sql.storage.catalog import Schema, View
@@ -90,15 +90,17 @@ def load_views(statement: Any, schema: Schema, transaction: KvTransaction) -> Co
     In PostgreSQL's dialect, a sequence is read as a view.
     """
     views: dict[str, View] = {}
-    names = [(each.name, each.dialect is Dialect.POSTGRES) for each in find_nodes(statement, ast.TableName)]
+    names = [
+        (each.name, rules_of(each.dialect).reads_sequences_as_tables) for each in find_nodes(statement, ast.TableName)
+    ]
     while names:
-        name, is_postgres = names.pop()
+        name, reads_sequences = names.pop()
         if name in views:
             continue
         view = yield from schema.view(transaction, name)
-        if view is None and is_postgres and (sequence := (yield from schema.sequence(transaction, name))):
+        if view is None and reads_sequences and (sequence := (yield from schema.sequence(transaction, name))):
             view = sequence_view(sequence)
-        if view is None and is_postgres and name.endswith(ROW_KEY_SUFFIX):
+        if view is None and reads_sequences and name.endswith(ROW_KEY_SUFFIX):
             table = yield from schema.table(transaction, name.removesuffix(ROW_KEY_SUFFIX))
             if table is not None and row_key_sequence(table) and (yield from schema.table(transaction, name)) is None:
                 view = row_key_view(table)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.postgres.types import PG_TYPES
 from argosy.sql.functions.postgres.conversions import STRINGS, Mode, find_conversion
-from argosy.sql.planner.binding.registry import functions_of
+from argosy.sql.planner.binding.rules import rules_of
 
 _SYMBOLS = {"neg": "-", "like": "~~", "ilike": "~~*"}
 _CAST_CONTEXTS = {Mode.IMPLICIT: "i", Mode.ASSIGNMENT: "a", Mode.EXPLICIT: "e"}
@@ -32,7 +32,7 @@ class Routine(NamedTuple):
 
 def builtin_routines() -> Iterator[Routine]:
     """Yield the overloads of all functions and operators."""
-    for name, overloads in functions_of(Dialect.POSTGRES).overloads.items():
+    for name, overloads in rules_of(Dialect.POSTGRES).functions.overloads.items():
         for each in overloads:
             arguments = tuple(kind.oid for kind in each.arguments)
             volatility = "v" if each.function.volatile else "s" if each.function.context else "i"

@@ -97,7 +97,7 @@ def drop_column(context: SchemaContext, table: Table, action: changes.DropMember
             yield from drop_column(context, (yield from context.current(table)), drop)
     for kind, constraint, names in _constraint_columns(table):
         if name in names:
-            if len(names) > 1 and not context.is_postgres:
+            if len(names) > 1 and not context.rules.drops_shared_constraints:
                 require_cascade(f"{kind} {constraint}")
             drop = changes.DropMember("constraint", ast.Column("", constraint, location), True, action.cascade)
             yield from drop_constraint(context, (yield from context.current(table)), drop)

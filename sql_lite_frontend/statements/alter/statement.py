@@ -18,7 +18,9 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
     """Execute ALTER TABLE, ALTER VIEW or ALTER INDEX. As in PostgreSQL, ALTER TABLE can rename any relation."""
     target, actions = statement.target, statement.actions
     kind = yield from context.schema.kind_of(context.transaction, target.name)
-    takes_any_relation = context.is_postgres and statement.kind == "table" and all(map(_renames_relation, actions))
+    takes_any_relation = (
+        context.rules.alters_any_relation and statement.kind == "table" and all(map(_renames_relation, actions))
+    )
     if statement.kind == "index" or (takes_any_relation and not kind and (yield from _table_of_index(context, target))):
         yield from _alter_index(context, statement)
         return

@@ -52,7 +52,7 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     changed = replace(changed, indexes=tuple(_retyped(changed, each) for each in changed.indexes))
     plan_checks(changed)
     column = ast.Column("", old.name, location)  # PostgreSQL converts it only as an assignment would.
-    value = action.using or (column if context.is_postgres else _converted(column, old, new, location))
+    value = action.using or (column if context.rules.retypes_by_assignment else _converted(column, old, new, location))
     table = yield from rewrite_table(context, table, changed, {old.name: value})
     for child, key in (yield from _references_on(context, table, old)):
         yield from validate_foreign_key(context, child, key, rows=key.validated)
@@ -95,7 +95,11 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
         return new
     constant = _converted(ast.Constant(column_default(old).value, old.type, location), old, new, location)
     try:
-        if context.is_postgres and old.default and (shifted := _in_session_zone(context, old, new)) is not None:
+        if (
+            context.rules.retypes_by_assignment
+            and old.default
+            and (shifted := _in_session_zone(context, old, new)) is not None
+        ):
             constant = ast.Constant(shifted, new.type, location)
         default = parse_stored_expression(old.default_text) if old.default_text else constant
         return (yield from with_default(new, default, old.default_text, context.state, location))

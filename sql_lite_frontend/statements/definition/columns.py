@@ -14,12 +14,13 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
-from argosy.sql.parser.stored import postgres_source
+from argosy.sql.parser.stored import postgres_source, stored_dialect
 from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.select import plan_query
-from argosy.sql.planner.stored.defaults import coerce_default, nextval_sequence, nextval_text
+from argosy.sql.planner.stored.defaults import nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.planner.stored.moments import with_offsets
@@ -77,9 +78,10 @@ def _bind_default(column: Column, default: Any, text: str, location: int) -> tup
     """Return the value of a default, by the rules of the dialect of its text, and whether it is constant."""
     context = PlanContext({}, (), {}, plan_query)
     binder = ClauseBinder(context, Scope()).binder
-    site = None if postgres_source(text) is None else binder.site("DEFAULT", location)
-    column = column if site is None else replace(column, not_null=False)  # PostgreSQL allows NOT NULL DEFAULT NULL.
-    value = coerce_default(column, binder.bind(resolve_default(default, column.declared)), location, site)
+    rules = rules_of(stored_dialect(text))
+    column = replace(column, not_null=False) if rules.allows_null_default else column
+    value = binder.bind(resolve_default(default, column.declared))
+    value = rules.to_default(column, value, binder.site("DEFAULT", location))
     return value, not context.extra_params
 
 
@@ -111,8 +113,8 @@ def check_generated_columns(table: Table, definitions: Sequence[ast.ColumnDef]) 
         if each.generated is not None:
             position = [column.name for column in table.columns].index(each.name)
             binder = row_binder(fields)
-            site = None if postgres_source(each.generated_text) is None else binder.site("GENERATED", each.location)
-            value = coerce_default(table.columns[position], binder.bind(each.generated), each.location, site)
+            rules, site = rules_of(stored_dialect(each.generated_text)), binder.site("GENERATED", each.location)
+            value = rules.to_default(table.columns[position], binder.bind(each.generated), site)
             for field in referenced_fields(value):
                 if field.position >= position and table.columns[field.position].generated:
                     message = f"generated column {each.name} cannot use {field.name}, which is not computed before it"

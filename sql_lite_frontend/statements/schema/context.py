@@ -11,6 +11,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
+from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_writes import Rng, delete_table, put_table
 from argosy.sql.storage.key_encoding import prefix_end
@@ -32,9 +33,9 @@ class SchemaContext:
     dialect: Dialect = Dialect.ARGOSY
 
     @property
-    def is_postgres(self) -> bool:
-        """Whether PostgreSQL's rules apply, without the allowances for SQLite's scripts."""
-        return self.dialect is Dialect.POSTGRES
+    def rules(self) -> DialectRules:
+        """The rules of the statement's dialect."""
+        return rules_of(self.dialect)
 
     @property
     def transaction(self) -> KvTransaction:

@@ -58,7 +58,9 @@ def _drop_table(context: SchemaContext, name: ast.TableName, dropped: Container[
     if cascade or context.state.enforces_foreign_keys:
         references = yield from context.schema.referencing(context.transaction, name.name)
         outside = [each for each in references if each.child.name not in dropped]
-        for each in list(outside) if statement.if_exists and not (cascade or context.is_postgres) else ():
+        for each in (
+            list(outside) if statement.if_exists and not cascade and context.rules.accepts_sqlite_scripts else ()
+        ):
             if not (yield from has_references(*each, context.transaction)):
                 outside.remove(each)
         yield from drop_references(context, outside, cascade, f"drop table {name.name}", name.location)
@@ -74,7 +76,8 @@ def drop_references(
     """Drop foreign keys with `cascade`, and otherwise raise 2BP01 if there are any."""
     for child, key in references:
         if not cascade:
-            hint = CASCADE_HINT + FOREIGN_KEYS_OFF_HINT * (subject.startswith("drop table") and not context.is_postgres)
+            is_script = subject.startswith("drop table") and context.rules.accepts_sqlite_scripts
+            hint = CASCADE_HINT + FOREIGN_KEYS_OFF_HINT * is_script
             raise dependency_error(subject, f"foreign key {key.name} of table {child.name}", location, hint)
         table = yield from context.current(child)
         context.save(table, without_foreign_key(table, key))

@@ -9,10 +9,10 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.lexical import find_spelling
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.views import find_nodes, rewrite
 from argosy.sql.statements.definition.foreign_keys import with_parent_spelling
 from argosy.sql.statements.schema.context import SchemaContext
@@ -26,7 +26,7 @@ def with_stored_names(statement: Any, schema: Schema, transaction: KvTransaction
     """Return a query or a write with the exact names of its tables and views. Their aliases stay as written."""
     names: dict[str, str] = {}
     for each in find_nodes(statement, ast.TableName):
-        if each.dialect is Dialect.ARGOSY:  # PostgreSQL's names match only exactly.
+        if rules_of(each.dialect).ignores_case:
             names[each.name] = yield from schema.spelling(transaction, each.name)
 
     def respell(node: Any) -> ast.TableName | None:

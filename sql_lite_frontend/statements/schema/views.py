@@ -86,7 +86,7 @@ def result_columns(
         if name in names[:position]:
             raise SqlError("42701", f"column {name} appears more than once", location, "give one of them an alias")
     # The type of an expression has no precision. In PostgreSQL's dialect, a plain column keeps that of its table.
-    precisions = numeric_precisions(query.root) if context.is_postgres else [(0, 0)] * len(names)
+    precisions = numeric_precisions(query.root) if context.rules.keeps_declared_types else [(0, 0)] * len(names)
     return tuple(
         Column(name, Type.TEXT if each.type is Type.NULL else each.type, False, b"", *precision, declared=each.declared)
         for name, each, precision in zip(names, outputs, precisions, strict=True)

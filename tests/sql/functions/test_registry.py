@@ -7,7 +7,8 @@ import pytest
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.functions.registry import in_argosy, in_both, in_postgres
-from argosy.sql.planner.binding.registry import Registry, functions_of
+from argosy.sql.planner.binding.registry import Registry
+from argosy.sql.planner.binding.rules import rules_of
 
 DOCS = Path(__file__).parents[3] / "docs"
 
@@ -38,7 +39,9 @@ def test_the_manual_names_every_function_of_the_own_dialect():
     manual = "".join(each.read_text() for each in (DOCS / "sql").glob("*.md"))
     words = set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", manual)).lower()))
     # The manual says once that each `json` function has a `jsonb` twin.
-    names = {each.replace("jsonb", "json") for each in functions_of(Dialect.ARGOSY).public_names() if each not in words}
+    names = {
+        each.replace("jsonb", "json") for each in rules_of(Dialect.ARGOSY).functions.public_names() if each not in words
+    }
     assert names - words == set()
 
 
@@ -49,4 +52,4 @@ def test_the_manual_names_every_function_of_the_own_dialect():
 def test_the_tables_in_the_manual_name_only_functions_that_exist(dialect, pages):
     # The tables also mention some types, and two calls that the parser rewrites.
     syntax = {"numeric", "jsonb", "int2vector", "oidvector", "trim", "regr_count"}
-    assert names_in_tables(*pages) - syntax - set(functions_of(dialect).public_names()) == set()
+    assert names_in_tables(*pages) - syntax - set(rules_of(dialect).functions.public_names()) == set()

@@ -1,0 +1,69 @@
+"""The rules of Argosy's own dialect."""
+
+from collections.abc import Sequence
+
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.types import TEMPORAL_TYPES, Type
+from argosy.sql.expression.nodes import Expression
+from argosy.sql.functions import builtin
+from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.parser import ast
+from argosy.sql.planner.binder import Binder
+from argosy.sql.planner.binding import calls, clock, json_forms, session
+from argosy.sql.planner.binding.coercion import cast, coerce_operands, explicit_cast, is_sqlite_time, unify_types
+from argosy.sql.planner.binding.registry import Registry
+from argosy.sql.planner.binding.rules import DialectRules, Pair
+from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.columns import coerce_to_column
+from argosy.sql.planner.query.aggregates import AggregateBinder
+from argosy.sql.planner.query.generators import plan_series
+from argosy.sql.storage.catalog import Column
+
+_MODULES = (builtin, calls, clock, json_forms, session)
+
+
+class ArgosyRules(DialectRules):
+    """The dialect of the shell and `argosy.dbapi`, which is close to SQLite's."""
+
+    functions = Registry(Dialect.ARGOSY, [each for module in _MODULES for each in module.FUNCTIONS])
+    aggregates = AGGREGATES
+    bare_calls = clock.CLOCK_KEYWORDS
+    width_error_state = "21000"
+    ignores_case = nulls_first = null_generates_key = accepts_sqlite_scripts = True
+    plan_table_function = staticmethod(plan_series)
+
+    def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
+        bind = binder.bind_condition if node.name in ("and", "or", "not") else binder.bind
+        return calls.bind_call(node.name, tuple(map(bind, node.arguments)), node.location, binder.environment)
+
+    def bind_cast(self, node: ast.Cast, binder: Binder) -> Expression:
+        value = binder.bind(node.argument)
+        if node.type in (*TEMPORAL_TYPES, Type.TIME) and clock.is_now(value):
+            value = clock.bind_clock((), binder.site("now", node.location))
+        return explicit_cast(value, node)
+
+    def bind_aggregate(self, node: ast.Call, binder: AggregateBinder) -> Expression | None:
+        return binder.bind_by_storage_type(node)
+
+    def unify(self, values: Sequence[Expression], site: Site, part: Site | None = None) -> tuple[Expression, ...]:
+        return unify_types(values, (part or site).location, (part or site).name)[0]
+
+    def comparable(self, left: Expression, right: Expression, site: Site) -> Pair:
+        return coerce_operands("IN", left, right, site.location)
+
+    def range_bound(self, key: Expression, offset: Expression, site: Site) -> Pair:
+        return coerce_operands("RANGE", key, calls.bind_call(site.name, (key, offset), site.location), site.location)
+
+    def to_column(self, column: Column, value: Expression, site: Site) -> Expression:
+        return coerce_to_column(column, value, site.location)
+
+    def to_default(self, column: Column, value: Expression, site: Site) -> Expression:
+        """Unlike a value in INSERT, any default can become TEXT."""
+        if column.type is Type.TEXT and value.type not in (Type.NULL, Type.BLOB) and not is_sqlite_time(value):
+            value = cast(value, Type.TEXT, site.location)
+        return self.to_column(column, value, site)
+
+    def default_targets(self, columns: Sequence[Column], width: int) -> Sequence[int]:
+        """As in SQLite, the generated columns may be left out."""
+        stored = [position for position, each in enumerate(columns) if not each.generated]
+        return stored if width == len(stored) else range(len(columns))

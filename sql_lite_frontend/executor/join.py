@@ -33,7 +33,7 @@ from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, M
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import conjoin
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import bind_comparison
+from argosy.sql.planner.binding.coercion import bind_comparison
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder

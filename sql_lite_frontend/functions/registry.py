@@ -15,7 +15,7 @@ from argosy.sql.base.postgres.types import PgType, named_type
 from argosy.sql.base.types import Type
 
 T = TypeVar("T")
-Context = Literal["", "zone", "environment"]
+Context = Literal["", "zone", "environment", "session"]
 # The types that only Argosy's dialect has.
 _OWN_TYPES = {
     "exact": replace(named_type("float8"), name="exact", type=Type.EXACT_REAL),
@@ -41,7 +41,8 @@ class Function:
     strict: bool = True  # The result is NULL if an argument is NULL.
     nullable: bool = False  # The result can also be NULL otherwise.
     volatile: bool = False  # Each call has an effect or a new result.
-    context: Context = ""  # `compute` receives this part of the session first.
+    # `compute` first receives the time zone, the `Environment`, or an `Environment` that has its `session`.
+    context: Context = ""
     pushdown: bool = False  # A range may evaluate it (sql_lite_frontend/pushdown/operations.py).
     internal: bool = False  # Only the parser generates calls, so users are not shown the function.
     # The name in a plan. A function needs one if the other dialect gives its name another meaning for the same types,

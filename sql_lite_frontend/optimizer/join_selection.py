@@ -6,7 +6,7 @@ from typing import Any
 from argosy.sql.expression.nodes import Expression, conjoin, split_conjuncts
 from argosy.sql.optimizer.visitor import equality_operands, is_bound_by, transform_up
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import bind_comparison
+from argosy.sql.planner.binding.coercion import bind_comparison
 from argosy.sql.storage.catalog import Index
 
 KeyPair = tuple[Expression, Expression]

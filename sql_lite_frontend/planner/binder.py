@@ -10,39 +10,15 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue, Operation
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
-from argosy.sql.planner.binding.calls import COMPARISONS, bind_call
+from argosy.sql.planner.binding.calls import COMPARISONS
 from argosy.sql.planner.binding.clock import EnvironmentSource
 from argosy.sql.planner.binding.coercion import (
-    assignment_cast,
-    bind_comparison,
     bind_parameter,
-    cast,
-    coerce_number,
-    replace_with_fields,
     require_boolean,
-    to_client_type,
-    unify_types,
 )
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
-
-__all__ = [
-    "BindHook",
-    "Binder",
-    "Scope",
-    "assignment_cast",
-    "bind_call",
-    "bind_comparison",
-    "cast",
-    "coerce_number",
-    "no_hook",
-    "replace_with_fields",
-    "require_boolean",
-    "spelling_of",
-    "to_client_type",
-    "unify_types",
-]
 
 BindHook = Callable[[Any], Expression | None]
 SHARED_VOLATILES_MAX = 64  # Each one nests the bound expression one level deeper.

@@ -11,8 +11,8 @@ from argosy.sql.base.values import fit_numeric
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import assignment_cast, spelling_of
-from argosy.sql.planner.binding.coercion import fit_declared
+from argosy.sql.planner.binder import spelling_of
+from argosy.sql.planner.binding.coercion import assignment_cast, fit_declared
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks

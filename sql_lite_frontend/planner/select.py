@@ -10,10 +10,8 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import (
-    replace_with_fields,
-    spelling_of,
-)
+from argosy.sql.planner.binder import spelling_of
+from argosy.sql.planner.binding.coercion import replace_with_fields
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.aggregates import AggregateBinder

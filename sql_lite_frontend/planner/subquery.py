@@ -30,7 +30,6 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope
 from argosy.sql.planner.binding.branches import branch_conditions, row_limit
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.binding.session import SESSION_FUNCTIONS
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryScope
 
@@ -70,8 +69,6 @@ class ClauseBinder:
         expression = self._bind_outer_aggregate(node) if _is_aggregate(node) else None
         if expression is None and self._hook is not None:
             expression = self._hook(node)
-        if type(node) is ast.Call and node.name in SESSION_FUNCTIONS:
-            self._context.uses_session = True
         if expression is None and isinstance(node, ast.Subquery):
             expression = self.bound_subqueries.get(id(node))
             if expression is None:

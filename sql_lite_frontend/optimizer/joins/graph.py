@@ -12,7 +12,7 @@ from argosy.sql.expression.nodes import Expression, Field, conjoin, split_conjun
 from argosy.sql.optimizer.constant_propagation import equated_fields
 from argosy.sql.optimizer.visitor import equality_operands
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import bind_comparison
+from argosy.sql.planner.binding.coercion import bind_comparison
 
 
 def is_inner_join(node: Any) -> bool:

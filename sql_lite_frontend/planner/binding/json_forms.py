@@ -36,7 +36,9 @@ def _member(args: Arguments, site: Site) -> Expression:
     return Operation("json_member", parts, Type.JSON, False, json_values.member, strict=False)
 
 
-def _build(name: str, style: str, brackets: str, args: Arguments, site: Site) -> Expression:
+def _build(args: Arguments, site: Site) -> Expression:
+    name, brackets = site.name, "[]" if site.name.endswith("array") else "{}"
+    style = name.partition("_")[0] if "_build_" in name else "sqlite"
     if brackets == "[]":
         parts = tuple(map(_element, args))
     elif len(args) % 2:
@@ -46,7 +48,8 @@ def _build(name: str, style: str, brackets: str, args: Arguments, site: Site) ->
     return strict(name, parts, json_values.STYLES[style][0], partial(json_values.assemble, style, brackets))
 
 
-def _to_json(name: str, sql_type: Type, args: Arguments, site: Site) -> Expression:
+def _to_json(args: Arguments, site: Site) -> Expression:
+    name, sql_type = site.name, Type.JSONB if site.name == "to_jsonb" else Type.JSON
     if len(args) != 1:
         raise SqlError("42883", f"{name} takes exactly one argument", site.location)
     if (document := _merge_documents(args[0])).type in JSON_TYPES:
@@ -56,7 +59,8 @@ def _to_json(name: str, sql_type: Type, args: Arguments, site: Site) -> Expressi
     return cast(strict("to_json", (to_result(args[0]),), Type.JSON, json_values.from_sql), sql_type, site.location)
 
 
-def _set(name: str, insert: bool, replace: bool, args: Arguments, site: Site) -> Expression:
+def _set(args: Arguments, site: Site) -> Expression:
+    name, insert, replace = site.name, site.name != "json_replace", site.name != "json_insert"
     if len(args) % 2 == 0:
         raise SqlError("42883", f"{name} takes a JSON value, and then pairs of a path and a value", site.location)
     parts = tuple(
@@ -82,17 +86,8 @@ FUNCTIONS = (
     form(_double_arrow, "->>"),
     form(lambda args, _: _element(args[0]), "json_element", internal=True),
     form(_member, "json_member", internal=True),
-    *(
-        form(partial(_build, name, style, brackets), name)
-        for style, prefix in (("json", "json_build"), ("jsonb", "jsonb_build"), ("sqlite", "json"))
-        for name, brackets in ((f"{prefix}_array", "[]"), (f"{prefix}_object", "{}"))
-    ),
-    *(
-        form(partial(_to_json, name, sql_type), name)
-        for name, sql_type in (("to_json", Type.JSON), ("to_jsonb", Type.JSONB), ("json_quote", Type.JSON))
-    ),
-    *(
-        form(partial(_set, name, name != "json_replace", name != "json_insert"), name)
-        for name in ("json_set", "json_insert", "json_replace")
-    ),
+    form(_build, "json_build_array", "json_build_object", "jsonb_build_array", "jsonb_build_object"),
+    form(_build, "json_array", "json_object"),
+    form(_to_json, "to_json", "to_jsonb", "json_quote"),
+    form(_set, "json_set", "json_insert", "json_replace"),
 )

@@ -1,5 +1,7 @@
 """Binding of the functions that use a sequence or the session (sql_lite_frontend/executor/generation/calls.py)."""
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple
 
 from argosy.sql.base.errors import SqlError
@@ -36,30 +38,33 @@ SESSION_FUNCTIONS = {
 
 def bind_session_function(args: Arguments, site: Site) -> Expression:
     """Bind a call of one of SESSION_FUNCTIONS. Raises 42883 or 42804."""
-    name, location, environment = site.name, site.location, site.environment()
+    name, location, environment = site.name, site.location, site.environment(session=True)
     signature = SESSION_FUNCTIONS[name]
     types = signature.arguments
     if not len(types) - signature.optional <= len(args) <= len(types):
         hint = f"use {name}({', '.join(map(str, types))})"
         raise SqlError("42883", f"wrong number of arguments for function {name}", location, hint)
     arguments = [assignment_cast(each, kind, name, location) for each, kind in zip(args, types, strict=False)]
-
-    def call(context: Environment, *values: Any) -> Any:
-        if context.session is None:  # This is a default that an action or a schema change evaluates.
-            raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
-        return context.session(name, *values)
-
     nullable = signature.nullable or any(each.nullable for each in arguments)
-    return Operation(
-        name, (environment, *arguments), signature.result, nullable, call, volatile=not signature.is_stable
-    )
+    call, volatile = partial(call_session, name), not signature.is_stable
+    return Operation(name, (environment, *arguments), signature.result, nullable, call, volatile=volatile)
+
+
+def _session(name: str, environment: Environment) -> Callable[..., Any]:
+    if environment.session is None:  # This is a default that an action or a schema change evaluates.
+        raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
+    return environment.session
+
+
+def call_session(name: str, environment: Environment, *values: Any) -> Any:
+    """Evaluate a call in the session."""
+    return _session(name, environment)(name, *values)
 
 
 def call_system_function(name: str, strict_count: int, environment: Environment, *values: Any) -> Any:
-    """Evaluate a call in the session. It is NULL if one of the first `strict_count` values is."""
-    if environment.session is None:  # This is a default that an action or a schema change evaluates.
-        raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
-    return None if None in values[:strict_count] else environment.session("system_function", name, *values)
+    """Evaluate a system function in the session. It is NULL if one of the first `strict_count` values is."""
+    session = _session(name, environment)
+    return None if None in values[:strict_count] else session("system_function", name, *values)
 
 
 FUNCTIONS = tuple(

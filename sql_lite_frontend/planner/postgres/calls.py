@@ -53,7 +53,8 @@ def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
     )
     nullable = function.nullable or any(each.nullable for each in arguments)
     if function.context:
-        arguments = (site.zone() if function.context == "zone" else site.environment(), *arguments)
+        context = site.zone() if function.context == "zone" else site.environment(function.context == "session")
+        arguments = (context, *arguments)
     return Operation(
         function.label or site.name,
         arguments,

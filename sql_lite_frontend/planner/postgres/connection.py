@@ -4,9 +4,9 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.functions.environment import Environment
-from argosy.sql.functions.registry import in_postgres
+from argosy.sql.functions.registry import Function, in_postgres
 from argosy.sql.planner.binding.registry import Arguments, form
+from argosy.sql.planner.binding.session import call_session
 from argosy.sql.planner.binding.site import Site
 
 _LOCK_FUNCTIONS = {
@@ -16,26 +16,15 @@ _LOCK_FUNCTIONS = {
     "pg_try_advisory_xact_lock": "bool",
     "pg_advisory_unlock": "bool",
 }
-_SIGNATURES = (
-    *((name, key, result) for name, result in _LOCK_FUNCTIONS.items() for key in ("int8", "int4 int4")),
-    ("pg_advisory_unlock_all", "", "void"),
-    ("pg_sleep", "float8", "void"),
-    ("pg_sleep_for", "interval", "void"),
-)
 
 
-def _call(name: str, environment: Environment, *arguments: Any) -> Any:
-    if environment.session is None:
-        raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
-    return environment.session(name, *arguments)
+def _in_session(name: str, arguments: str, result: str, strict: bool = True) -> Function:
+    compute = partial(call_session, name)
+    return in_postgres(name, arguments, result, compute, strict=strict, volatile=True, context="session")
 
 
 def _refuse_signal(name: str, *_: Any) -> bool:
     raise SqlError("0A000", f"{name} is not supported", hint="cancel or close the connection from its client")
-
-
-def _request_session(_: Arguments, site: Site) -> None:
-    site.environment(session=True)
 
 
 def _refuse_shared(_: Arguments, site: Site) -> None:
@@ -48,20 +37,10 @@ FUNCTIONS = (
         in_postgres(name, "int4", "bool", partial(_refuse_signal, name), volatile=True)
         for name in ("pg_cancel_backend", "pg_terminate_backend")
     ),
-    *(
-        in_postgres(name, arguments, result, partial(_call, name), volatile=True, context="environment")
-        for name, arguments, result in _SIGNATURES
-    ),
-    # It is not strict, because a NULL value resets the setting.
-    in_postgres(
-        "set_config",
-        "text text bool",
-        "text",
-        partial(_call, "set_config"),
-        strict=False,
-        volatile=True,
-        context="environment",
-    ),
-    form(_request_session, "set_config", *dict.fromkeys(name for name, _, _ in _SIGNATURES)),
+    *(_in_session(name, key, result) for name, result in _LOCK_FUNCTIONS.items() for key in ("int8", "int4 int4")),
+    _in_session("pg_advisory_unlock_all", "", "void"),
+    _in_session("pg_sleep", "float8", "void"),
+    _in_session("pg_sleep_for", "interval", "void"),
+    _in_session("set_config", "text text bool", "text", strict=False),  # A NULL value resets the setting.
     form(_refuse_shared, *(f"{name}_shared" for name in _LOCK_FUNCTIONS)),
 )

@@ -10,8 +10,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import STRING_AGGREGATES, aggregate_type
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import cast
-from argosy.sql.planner.binding.coercion import assignment_cast, ordered_input, strict
+from argosy.sql.planner.binding.coercion import assignment_cast, cast, ordered_input, strict
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.subquery import ClauseBinder
 

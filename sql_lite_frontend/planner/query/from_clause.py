@@ -9,10 +9,8 @@ from argosy.sql.base.limits import JOINS_MAX
 from argosy.sql.expression.nodes import Expression, Field, conjoin, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import (
-    Scope,
-    bind_comparison,
-)
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.coercion import bind_comparison
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope, Tables
 from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns

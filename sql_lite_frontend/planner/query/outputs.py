@@ -12,12 +12,14 @@ from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import (
-    Scope,
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.coercion import (
     assignment_cast,
     replace_with_fields,
+    sort_value,
+    to_result,
+    unknown_as_text,
 )
-from argosy.sql.planner.binding.coercion import sort_value, to_result, unknown_as_text
 from argosy.sql.planner.context import QueryPlan
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.planner.system.nodes import ImplicitField

@@ -10,12 +10,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Field, is_literal, substitute
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import (
-    Scope,
-    cast,
-    coerce_number,
-    unify_types,
-)
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.coercion import cast, coerce_number, unify_types
 from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope

@@ -15,8 +15,8 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Scope, assignment_cast, cast
-from argosy.sql.planner.binding.coercion import sort_value, unknown_as_text
+from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binding.coercion import assignment_cast, cast, sort_value, unknown_as_text
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.query.aggregates import AggregateBinder

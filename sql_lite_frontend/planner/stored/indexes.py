@@ -8,7 +8,7 @@ from typing import Any
 
 from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
 from argosy.sql.expression.nodes import Expression, Field, split_conjuncts
-from argosy.sql.planner.binder import to_client_type
+from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, Table

@@ -2,7 +2,7 @@
 
 nodes    the plan node that scans a system table
 tables   system tables in FROM
-calls    system functions, and casts to the reg* types
+calls    system functions
 sets     the system functions that return rows
 listing  the built-in functions, operators and casts, as the catalog lists them
 """

@@ -1,11 +1,10 @@
 """Binding of the system functions, which call the session when they are evaluated."""
 
-from collections.abc import Iterator
 from functools import partial
 
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.postgres.types import named_type
-from argosy.sql.base.system.signatures import system_signatures
+from argosy.sql.base.system.signatures import SYSTEM_SIGNATURES
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.postgres.conversions import Mode
@@ -13,24 +12,15 @@ from argosy.sql.functions.registry import Function, in_postgres
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.session import bind_session_function, call_system_function
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.postgres.calls import bind_overloaded
 from argosy.sql.planner.postgres.casts import TEXT, coerce
 
 REGCLASS = named_type("regclass").info
 
 
-def _overloads() -> Iterator[Function]:
-    for overloads in system_signatures().values():
-        for name, arguments, result, nullable, strict_count in overloads:
-            compute, strict = partial(call_system_function, name, strict_count), strict_count >= len(arguments)
-            yield in_postgres(
-                name, " ".join(arguments), result, compute, nullable=nullable, strict=strict, context="environment"
-            )
-
-
-def _system_function(args: Arguments, site: Site) -> Expression | None:
-    site.environment(session=True)
-    return bind_overloaded(args, site)
+def _system_function(name: str, arguments: str, result: str, nullable: str) -> Function:
+    strict = name != "format_type"  # Its modifier may be NULL.
+    compute = partial(call_system_function, name, len(arguments.split()) if strict else 1)
+    return in_postgres(name, arguments, result, compute, nullable=bool(nullable), strict=strict, context="session")
 
 
 def _sequence_function(args: Arguments, site: Site) -> Expression | None:
@@ -44,7 +34,6 @@ def _sequence_function(args: Arguments, site: Site) -> Expression | None:
     name = sequence.arguments[1] if is_named and isinstance(sequence, Operation) else sequence
     targets = TEXT, TypeInfo(Type.INTEGER), TypeInfo(Type.BOOLEAN)
     values = [coerce(each, kind, Mode.ASSIGNMENT, site) for each, kind in zip((name, *args[1:]), targets, strict=False)]
-    site.environment(session=True)
     return bind_session_function((*values, *args[len(values) :]), site)
 
 
@@ -61,8 +50,7 @@ def _character_at(name: str, position: int) -> str | None:
 
 
 FUNCTIONS = (
-    *_overloads(),
-    form(_system_function, *system_signatures()),
+    *(_system_function(*each) for each in SYSTEM_SIGNATURES),
     form(_sequence_function, "nextval", "currval", "setval"),
     form(_name_character, "subscript"),
 )

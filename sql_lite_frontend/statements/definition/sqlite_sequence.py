@@ -14,7 +14,8 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import compile_filter, compile_scalar
 from argosy.sql.expression.nodes import Field, referenced_fields
 from argosy.sql.parser import ast
-from argosy.sql.planner.binder import Binder, Scope, assignment_cast
+from argosy.sql.planner.binder import Binder, Scope
+from argosy.sql.planner.binding.coercion import assignment_cast
 from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.storage.catalog import all_tables
 from argosy.sql.storage.catalog_writes import Rng

@@ -9,7 +9,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Comment
-from argosy.sql.planner.binder import Binder, Scope, assignment_cast, no_hook
+from argosy.sql.planner.binder import Binder, Scope, no_hook
+from argosy.sql.planner.binding.coercion import assignment_cast
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_writes import put_sequence, put_view

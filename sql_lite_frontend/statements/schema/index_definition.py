@@ -6,7 +6,7 @@ from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import CreateIndex
-from argosy.sql.planner.binder import to_client_type
+from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import row_binder
 from argosy.sql.statements.schema.context import SchemaContext

@@ -20,7 +20,7 @@ from argosy.sql.expression.nodes import Constant, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import to_client_type
+from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.enums import references_in, resolve_enums, resolve_parameters

@@ -2,7 +2,7 @@
 
 import pytest
 
-from argosy.sql.base.system.signatures import system_signatures
+from argosy.sql.base.system.signatures import SYSTEM_SIGNATURES
 from argosy.sql.system.functions.library import FUNCTIONS
 
 VALUES = [
@@ -44,7 +44,7 @@ ERRORS = [
 
 
 def test_each_signature_has_a_function():
-    assert set(FUNCTIONS) == {*system_signatures(), "aclexplode"}
+    assert set(FUNCTIONS) == {*(name for name, *_ in SYSTEM_SIGNATURES), "aclexplode"}
 
 
 @pytest.mark.parametrize(("expressions", "expected"), VALUES)

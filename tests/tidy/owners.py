@@ -92,6 +92,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/runtime/handles/*",
         "argosy/runtime/shared/standby.py",
         "argosy/cli/dev/node.py",
+        "argosy/gateway/postgres/preemption.py",
         "argosy/gateway/process/supervisor.py",
         "argosy/cli/support/supervised.py",
         "argosy/api/coordination/recipes/checks.py",

@@ -12,6 +12,7 @@ changes nothing that statements share, so other statements cannot tell this paus
 """
 
 import signal
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FrameType
@@ -62,7 +63,7 @@ def _is_evaluating(frame: FrameType | None) -> bool:
 
 
 class Preemption:
-    """The greenlets and the timer of the main thread. Without `timer`, nothing is ever suspended."""
+    """The greenlets and the timer of one thread. Without `timer`, nothing is ever suspended."""
 
     def __init__(self) -> None:
         self._idle: list[greenlet] = []
@@ -72,7 +73,10 @@ class Preemption:
 
     @contextmanager
     def timer(self) -> Iterator[None]:
-        """Run the timer within the context."""
+        """Run the timer within the context, unless this is not the main thread, which alone gets signals."""
+        if threading.current_thread() is not threading.main_thread():
+            yield
+            return
         previous = signal.signal(signal.SIGVTALRM, self._on_tick)
         signal.siginterrupt(signal.SIGVTALRM, False)
         signal.setitimer(signal.ITIMER_VIRTUAL, TICK_SECONDS, TICK_SECONDS)

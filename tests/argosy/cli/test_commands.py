@@ -11,6 +11,7 @@ from click.testing import CliRunner
 from rich.console import Console
 
 import argosy
+from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 from argosy.cli.support import admin_client, output
@@ -169,7 +170,14 @@ def test_print_json_writes_valid_json(capsys):
 def address(tmp_path_factory):
     with argosy.open(tmp_path_factory.mktemp("node") / "data", listen="127.0.0.1:0") as db:
         db["a\x1b[31m"] = b"1"
-        yield db._runner.loop.transport._listener.address
+        yield healthy_address(db)
+
+
+def healthy_address(db):
+    """Return the address of a new node, once it has reported its leaders."""
+    address = db._runner.loop.transport._listener.address
+    wait_for("a healthy status", lambda: run("status", "--at", address).exit_code == 0)
+    return address
 
 
 def run_json(address, *command):
@@ -191,7 +199,7 @@ def test_status_of_a_healthy_single_node(address):
 def test_status_shows_a_non_default_retention_period(address, tmp_path):
     assert run_json(address, "status")["kept_seconds"] == 3_600
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0", retention_seconds=90) as db:
-        text = run("status", "--at", db._runner.loop.transport._listener.address).output
+        text = run("status", "--at", healthy_address(db)).output
     assert text.splitlines()[-1] == "retention period: snapshots can read at least 90 s into the past at every replica"
 
 

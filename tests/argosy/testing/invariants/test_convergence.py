@@ -128,7 +128,8 @@ def test_queue_bound_key_names_an_existing_attribute(key):
     """A bound whose class or attribute has been renamed matches no container, and would never be checked."""
     class_name, attribute = key.split(".")
     import_module("argosy.testing.sim.real_files")  # The simulator imports the real stores only on demand.
-    modules = [module for name, module in sys.modules.items() if name.startswith("argosy.")]
+    simulated = [name for name in sys.modules if name.startswith("argosy.") and not name.startswith("argosy.gateway")]
+    modules = map(sys.modules.get, simulated)
     (cls,) = {vars(module)[class_name] for module in modules if class_name in vars(module)}
     assert attribute in _attribute_names(cls, None)
 

@@ -15,7 +15,7 @@ help:
 	@echo "make test           Run all tests, with warnings as errors. TESTS=path runs a subset."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
-	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (15 minutes)."
+	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (10 minutes)."
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
 	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."

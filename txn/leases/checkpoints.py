@@ -43,7 +43,7 @@ def record_checkpoints(
 
 
 def drop_checkpoint(machine: RangeStateMachine, lease_id: int) -> None:
-    """Forget the deadline of a lease that is renewed, has ended or is granted anew."""
+    """Forget the deadline of a lease that is renewed, has ended or is granted again."""
     checkpoints = _stored(machine)
     if checkpoints is not None:
         checkpoints.deadlines.pop(lease_id, None)

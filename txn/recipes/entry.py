@@ -100,7 +100,7 @@ class Entry:
             except TRANSIENT_ERRORS as error:
                 # An unanswered delete may still be applied, and must not hit a later entry.
                 reusable = reusable and not isinstance(error, OutcomeUnknown)
-            except Exception as error:  # The row would stay for ever, and block everyone who waits behind it.
+            except Exception as error:  # The row would otherwise remain, and block all later waiters.
                 reusable = False
                 yield report_error(error)
             yield Sleep(RETRY_SECONDS)

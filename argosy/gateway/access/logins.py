@@ -58,7 +58,7 @@ class Throttle:
 
 
 def _follow(follower: RulesFollower) -> Coro[None]:
-    """Follow the rules despite errors. The gateway would otherwise keep its last ones for ever."""
+    """Follow the rules despite errors. The gateway would otherwise keep the old rules indefinitely."""
     while True:
         try:
             yield from follower.run()

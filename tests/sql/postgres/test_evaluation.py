@@ -1,4 +1,4 @@
-"""How often, and in which order, a statement evaluates its expressions."""
+"""Tests of the number and the order of the evaluations of expressions."""
 
 from pathlib import Path
 

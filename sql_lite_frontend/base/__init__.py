@@ -12,6 +12,7 @@ json_text.py   reading and writing of JSON
 lexical.py     the quoting of names and strings
 limits.py      size limits and tuning constants, and the checks that run before parsing
 postgres/      PostgreSQL's types, and their text and binary formats
+rows.py        the annotations for SQL values and rows
 settings.py    the settings of SET and PRAGMA
 system/        the definitions of PostgreSQL's system tables and functions
 temporal.py    the text formats of dates and times, and time zones

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
 
@@ -34,7 +35,7 @@ class FunctionValue(Field):
 class Constant:
     """A constant value."""
 
-    value: Any
+    value: Value
     type: Type
     declared: str = ""
 
@@ -87,7 +88,7 @@ class Operation:
     arguments: tuple[Any, ...]
     type: Type
     nullable: bool
-    function: Callable[..., Any] | None = field(default=None, compare=False)  # implied by the name and the arguments
+    function: Callable[..., Value] | None = field(default=None, compare=False)  # implied by the name and the arguments
     exact: "Expression | None" = field(default=None, compare=False, repr=False)
     volatile: bool = field(default=False, compare=False)
     strict: bool = field(default=True, compare=False)

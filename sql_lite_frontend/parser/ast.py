@@ -69,7 +69,7 @@ class Subquery:
 
     kind: str
     query: "Query"
-    test: Any | None = None
+    test: "Expression | tuple[Expression, ...] | None" = None
     location: int = -1
     operator: str = "="
     column: tuple[int, int] | None = None
@@ -81,7 +81,7 @@ class Window:
     """A window, which may build on the one that the WINDOW clause names `base`."""
 
     base: str
-    partition_by: tuple[Any, ...]
+    partition_by: tuple["Expression", ...]
     order_by: tuple["OrderByItem", ...]
     frame: Frame | None
     location: int = -1
@@ -94,6 +94,18 @@ class WindowCall:
     call: Call
     window: Window
     location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class Default:
+    """DEFAULT as a value in INSERT or SET."""
+
+    location: int = -1
+
+
+Expression = (
+    Constant | Parameter | Column | ResolvedColumn | Star | WholeRow | Default | Cast | Call | WindowCall | Subquery
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,7 +198,7 @@ class Join:
 
     kind: str  # "inner", "left", "right" or "full"
     table: FromItem
-    condition: Any | None
+    condition: Expression | None
     using: tuple[Column, ...] = ()
     natural: bool = False
     dialect: Dialect = Dialect.ARGOSY
@@ -196,7 +208,7 @@ class Join:
 class SelectItem:
     """An item of a select list or of RETURNING."""
 
-    expression: Any
+    expression: Expression
     alias: str
 
 
@@ -204,7 +216,7 @@ class SelectItem:
 class OrderByItem:
     """An item of ORDER BY."""
 
-    expression: Any
+    expression: Expression
     descending: bool
     nulls_first: bool
     dialect: Dialect = Dialect.ARGOSY
@@ -217,14 +229,14 @@ class Select:
     outputs: tuple[SelectItem, ...]
     source: FromItem | None
     joins: tuple[Join, ...] = ()
-    where: Any | None = None
-    group_by: tuple[Any, ...] = ()
-    having: Any | None = None
+    where: Expression | None = None
+    group_by: tuple[Expression, ...] = ()
+    having: Expression | None = None
     order_by: tuple[OrderByItem, ...] = ()
-    limit: Any | None = None
-    offset: Any | None = None
+    limit: Expression | None = None
+    offset: Expression | None = None
     distinct: bool = False
-    distinct_on: tuple[Any, ...] = ()
+    distinct_on: tuple[Expression, ...] = ()
     windows: tuple[tuple[str, Window], ...] = ()
     dialect: Dialect = Dialect.ARGOSY
     grouping_sets: tuple[tuple[int, ...], ...] = ()  # for each set, the positions of its keys in `group_by`
@@ -234,10 +246,10 @@ class Select:
 class Values:
     """A VALUES list used as a query."""
 
-    rows: tuple[tuple[Any, ...], ...]
+    rows: tuple[tuple[Expression, ...], ...]
     order_by: tuple[OrderByItem, ...] = ()
-    limit: Any | None = None
-    offset: Any | None = None
+    limit: Expression | None = None
+    offset: Expression | None = None
     location: int = -1
     dialect: Dialect = Dialect.ARGOSY
 
@@ -248,10 +260,10 @@ class SetOperation:
 
     operator: str
     all: bool
-    operands: tuple[Any, ...]
+    operands: tuple["Query", ...]
     order_by: tuple[OrderByItem, ...] = ()
-    limit: Any | None = None
-    offset: Any | None = None
+    limit: Expression | None = None
+    offset: Expression | None = None
     location: int = -1
     dialect: Dialect = Dialect.ARGOSY
 
@@ -266,20 +278,13 @@ class RecursiveQuery:
     steps: tuple["Query", ...]
     all: bool
     order_by: tuple[OrderByItem, ...] = ()
-    limit: Any | None = None
-    offset: Any | None = None
+    limit: Expression | None = None
+    offset: Expression | None = None
     location: int = -1
     dialect: Dialect = Dialect.ARGOSY
 
 
 Query = Select | Values | SetOperation | RecursiveQuery
-
-
-@dataclass(frozen=True, slots=True)
-class Default:
-    """DEFAULT as a value in INSERT or SET."""
-
-    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -289,12 +294,12 @@ class OnConflict:
     `target` holds columns and expressions, and `predicate` is the WHERE that selects a partial index.
     """
 
-    target: tuple[Any, ...]
-    assignments: tuple[tuple[Column, Any], ...] | None
-    where: Any | None
+    target: tuple[Expression, ...]
+    assignments: tuple[tuple[Column, Expression], ...] | None
+    where: Expression | None
     location: int = -1
     constraint: str = ""
-    predicate: Any | None = None
+    predicate: Expression | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,7 +312,7 @@ class Insert:
 
     table: TableName
     columns: tuple[Column, ...] | None
-    rows: tuple[tuple[Any, ...], ...]
+    rows: tuple[tuple[Expression, ...], ...]
     query: Query | None = None
     conflict: OnConflict | None = None
     returning: tuple[SelectItem, ...] = ()
@@ -321,8 +326,8 @@ class Update:
     """An UPDATE statement. `others` is a query that has its FROM clause."""
 
     table: TableName
-    assignments: tuple[tuple[Column, Any], ...]
-    where: Any | None
+    assignments: tuple[tuple[Column, Expression], ...]
+    where: Expression | None
     returning: tuple[SelectItem, ...] = ()
     others: Select | None = None
     dialect: Dialect = Dialect.ARGOSY
@@ -333,17 +338,20 @@ class Delete:
     """A DELETE statement. `others` is a query whose FROM clause is its USING clause."""
 
     table: TableName
-    where: Any | None
+    where: Expression | None
     returning: tuple[SelectItem, ...] = ()
     others: Select | None = None
+
+
+Write = Insert | Update | Delete
 
 
 @dataclass(frozen=True, slots=True)
 class WithWrites:
     """A query or a write whose WITH clause has other writes. A `WorkTable` of the same name reads their RETURNING."""
 
-    writes: tuple[tuple[str, Insert | Update | Delete], ...]
-    statement: Query | Insert | Update | Delete
+    writes: tuple[tuple[str, Write], ...]
+    statement: Query | Write
 
 
 # Pairs of a name and a value, which is None for the default. The names are those of the numeric fields of a sequence
@@ -363,7 +371,7 @@ class ColumnDef:
     name: str
     type: Type
     not_null: bool
-    default: Any | None
+    default: Expression | None
     digits: int = 0
     scale: int = 0
     location: int = -1
@@ -371,7 +379,7 @@ class ColumnDef:
     default_text: str = ""
     generation: str = ""
     sequence_options: SequenceOptions = ()
-    generated: Any | None = None
+    generated: Expression | None = None
     generated_text: str = ""
     rowid_type: bool = False
 
@@ -408,7 +416,7 @@ class CheckDef:
     """A CHECK constraint. The name may be empty, and `text` includes the enclosing parentheses."""
 
     name: str
-    condition: Any
+    condition: Expression
     text: str
     location: int = -1
 

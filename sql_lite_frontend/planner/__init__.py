@@ -1,7 +1,6 @@
 """The planner, which resolves names, checks types and builds the unoptimized plan of a statement.
 
 plan.py                the plan node classes
-write_plan.py          those of INSERT, UPDATE and DELETE
 binder.py              name resolution and type checking of expressions
 binding/               the type rules of casts, operators and functions
 argosy_rules.py        the implementation of `DialectRules` for Argosy's dialect

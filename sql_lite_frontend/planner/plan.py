@@ -1,30 +1,20 @@
 """Plan nodes: an immutable tree that describes how a statement produces or writes rows.
 
 A node that produces rows lists their columns in `fields`. `Insert`, `Update` and `Delete` appear only at the root,
-where they consume the rows of their source; write_plan.py defines them. The optimizer rewrites the tree, and the
-executor compiles it into operators.
+where they consume the rows of their source. The optimizer rewrites the tree, and the executor compiles it into
+operators.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, is_dataclass
 from typing import Any
 
+from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.planner.sets.nodes import Lateral as Lateral
-from argosy.sql.planner.sets.nodes import ProjectSet as ProjectSet
-from argosy.sql.planner.sets.nodes import SetCall as SetCall
 from argosy.sql.planner.system.nodes import SystemScan as SystemScan
-from argosy.sql.planner.write_plan import CheckConstraints as CheckConstraints
-from argosy.sql.planner.write_plan import Delete as Delete
-from argosy.sql.planner.write_plan import GeneratedValue as GeneratedValue
-from argosy.sql.planner.write_plan import Insert as Insert
-from argosy.sql.planner.write_plan import OnConflict as OnConflict
-from argosy.sql.planner.write_plan import OnConflictUpdate as OnConflictUpdate
-from argosy.sql.planner.write_plan import Returning as Returning
-from argosy.sql.planner.write_plan import Update as Update
-from argosy.sql.storage.catalog import Index, Table
+from argosy.sql.storage.catalog import Check, Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 
 NULL = Constant(None, Type.NULL)  # As a value of a span, it selects the rows in which the column is NULL.
@@ -178,7 +168,7 @@ class Filter(PassThrough):
     condition: Expression
 
 
-def with_filter(source: Any, condition: Expression | None) -> Any:
+def with_filter(source: "Node", condition: Expression | None) -> "Node":
     """Return `source` under a Filter, or unchanged if `condition` is None."""
     return source if condition is None else Filter(source, condition)
 
@@ -445,15 +435,196 @@ class Series:
     successor_fields: tuple[Field, Field]
 
 
+@dataclass(frozen=True, slots=True)
+class SetCall:
+    """A call of a set-returning function. `function` takes the values of `arguments`, and returns rows of `fields`.
+
+    A `strict` function has no rows, and is not called, if an argument is NULL. A field without a name takes that of the
+    function or of its alias.
+    """
+
+    name: str
+    arguments: tuple[Expression, ...]
+    fields: tuple[Field, ...]
+    function: Callable[..., Iterable[Row]] = field(compare=False)
+    strict: bool = True
+
+    def __str__(self) -> str:
+        return f"{self.name}({', '.join(map(str, self.arguments))})"
+
+
+@dataclass(frozen=True, slots=True)
+class ProjectSet:
+    """Each source row, combined with the first rows of all `calls`, then with their second rows, and so on.
+
+    A call that has run out of rows is padded with NULLs. `ordinality`, if set, numbers the rows of each source row.
+    """
+
+    source: Any
+    calls: tuple[SetCall, ...]
+    ordinality: Field | None = None
+
+    @property
+    def arguments(self) -> tuple[Expression, ...]:
+        """The arguments of all calls."""
+        return tuple(each for call in self.calls for each in call.arguments)
+
+    @property
+    def fields(self) -> tuple[Field, ...]:
+        """The output fields: those of the source, those of the calls, then the ordinality."""
+        results = (each for call in self.calls for each in call.fields)
+        return (*self.source.fields, *results, *(() if self.ordinality is None else (self.ordinality,)))
+
+
+@dataclass(frozen=True, slots=True)
+class Lateral:
+    """A join of each source row with the rows that `query` has for it. With `outer`, NULLs stand in if it has none.
+
+    `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`.
+    """
+
+    source: Any
+    query: Any
+    arguments: tuple[Expression, ...]
+    positions: tuple[int, ...]
+    outer: bool
+
+    @property
+    def fields(self) -> tuple[Field, ...]:
+        """The output fields: those of the source, then those of the query."""
+        return (*self.source.fields, *self.query.fields)
+
+
+@dataclass(frozen=True, slots=True)
+class CheckConstraints:
+    """The CHECK constraints for written rows. The conditions use `fields`, the columns of a complete row."""
+
+    fields: tuple[Field, ...]
+    conditions: tuple[tuple[Check, Expression], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class OnConflictUpdate:
+    """The DO UPDATE action, which updates a conflicting row if `condition` holds.
+
+    `fields` holds the columns of the existing row, followed by those of the proposed row. `row` has the layout of an
+    `Update`'s source rows, and `old_positions` and `indexes` mean the same as there. `set_positions` lists the assigned
+    columns.
+    """
+
+    fields: tuple[Field, ...]
+    condition: Expression | None
+    row: tuple[Expression, ...]
+    old_positions: tuple[int, ...]
+    set_positions: tuple[int, ...]
+    indexes: tuple[Index, ...]
+    checks: CheckConstraints | None
+
+
+@dataclass(frozen=True, slots=True)
+class OnConflict:
+    """An ON CONFLICT clause on the unique indexes in `targets`. `update` is None for DO NOTHING.
+
+    `alternative` is `replace` or `ignore` for INSERT OR REPLACE and INSERT OR IGNORE.
+    """
+
+    targets: tuple[Index, ...]
+    update: OnConflictUpdate | None = None
+    alternative: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Returning:
+    """A RETURNING clause with the result column names `names`.
+
+    `expressions` use `fields`, which hold the new row, or the old row for a DELETE. They end with `others`, the
+    columns of the tables in FROM or USING, with which each source row ends too.
+    """
+
+    fields: tuple[Field, ...]
+    expressions: tuple[Expression, ...]
+    names: tuple[str, ...]
+    others: tuple[Field, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class GeneratedValue:
+    """A column in which the NULLs of an INSERT's source stand for values from `sequence`, or from the table's counter.
+
+    If `is_row_key` is true, the values also avoid the keys that were given explicitly.
+    """
+
+    position: int
+    sequence: str
+    is_row_key: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Insert:
+    """An INSERT. The source produces complete rows in table column order."""
+
+    table: Table
+    source: Any
+    checks: CheckConstraints | None = None
+    conflict: OnConflict | None = None
+    returning: Returning | None = None
+    generated: tuple[GeneratedValue, ...] = ()
+
+    @property
+    def indexes(self) -> tuple[Index, ...]:
+        """The indexes whose entries change."""
+        return self.table.indexes
+
+
+@dataclass(frozen=True, slots=True)
+class Update:
+    """An UPDATE. Each source row has the old values at `old_positions`, followed by the complete new row.
+
+    `indexes` lists the indexes whose entries change. `old_positions` has the primary key, then their columns. If
+    the source is `joined` with other tables, it can produce a row more than once, and only the first counts.
+    """
+
+    table: Table
+    source: Any
+    old_positions: tuple[int, ...]
+    indexes: tuple[Index, ...]
+    checks: CheckConstraints | None = None
+    returning: Returning | None = None
+    joined: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Delete:
+    """A DELETE. Each source row has the values at `old_positions`: primary key, index and RETURNING columns."""
+
+    table: Table
+    source: Any
+    old_positions: tuple[int, ...]
+    returning: Returning | None = None
+    joined: bool = False
+
+    @property
+    def indexes(self) -> tuple[Index, ...]:
+        """The indexes whose entries change."""
+        return self.table.indexes
+
+
+Node = (
+    Scan | SystemScan | Values | Series | WorkTable | Filter | Project | ProjectSet | Join | Lateral | Apply | GroupBy
+    | Window | Distinct | DistinctOn | Sort | Limit | SetOperation | Recursive | Materialize | AdaptiveScan
+)  # fmt: skip
+Write = Insert | Update | Delete
+Root = Node | Write
+
 CHILD_ATTRIBUTES = ("source", "left", "right", "query")  # the attributes that hold child nodes
 
 
-def children(node: Any) -> list[Any]:
+def children(node: Root) -> list[Node]:
     """Return the child nodes of `node`."""
     return [getattr(node, name) for name in CHILD_ATTRIBUTES if hasattr(node, name)]
 
 
-def walk(node: Any) -> Iterator[Any]:
+def walk(node: Root) -> Iterator[Any]:
     """Yield `node` and all nodes below it."""
     stack = [node]
     while stack:
@@ -461,7 +632,7 @@ def walk(node: Any) -> Iterator[Any]:
         stack += children(node)
 
 
-def is_volatile(part: Any) -> bool:
+def is_volatile(part: object) -> bool:
     """Return whether a plan, or any part of one, has a volatile expression."""
     if isinstance(part, Expression):
         return nodes.is_volatile(part)
@@ -472,12 +643,12 @@ def is_volatile(part: Any) -> bool:
     return any(is_volatile(getattr(part, name)) for name in part.__dataclass_fields__)
 
 
-def work_tables_read(node: Any) -> set[int]:
+def work_tables_read(node: Root) -> set[int]:
     """Return the parameter positions of the work tables that a plan reads."""
     return {each.position for each in walk(node) if isinstance(each, WorkTable)}
 
 
-def reads_work_table(node: Any) -> bool:
+def reads_work_table(node: Root) -> bool:
     """Return whether the rows of `node` differ between the iterations of the enclosing recursive query."""
     if isinstance(node, WorkTable | Recursive):
         return isinstance(node, WorkTable) or reads_work_table(node.left)
@@ -506,4 +677,4 @@ class PreparedPlan:
     @property
     def is_write(self) -> bool:
         """Whether the statement modifies rows."""
-        return isinstance(self.root, Insert | Update | Delete)
+        return isinstance(self.root, Write)

@@ -137,8 +137,10 @@ def _liftable(statement: Any) -> Iterator[ast.Constant]:
             yield from _literals(row)
     if isinstance(statement, ast.Update):
         for _, value in statement.assignments:
-            is_step = isinstance(value, ast.Call) and value.name in ("+", "-")
-            yield from _beside_column(value) if is_step else _literals((value,))
+            if isinstance(value, ast.Call) and value.name in ("+", "-"):
+                yield from _beside_column(value)
+            else:
+                yield from _literals((value,))
     if isinstance(statement, ast.Select | ast.Update | ast.Delete):
         yield from _in_condition(statement.where)
 

@@ -1,6 +1,5 @@
 """Set-returning functions and LATERAL, which produce any number of rows for each input row.
 
-nodes.py         their plan nodes
 lateral.py       joins whose right side uses columns of the left side
 functions.py     the table of set-returning functions, and their type rules
 records.py       rows as single values, and rows from JSON objects

@@ -10,8 +10,8 @@ from argosy.sql.base.system.names import KEYWORDS
 from argosy.sql.planner.binding.registry import Arguments
 from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.functions import convert_to_signature, define_set, result_field, set_function
-from argosy.sql.planner.sets.nodes import SetCall
 
 _CATEGORIES = {
     "R": "reserved",

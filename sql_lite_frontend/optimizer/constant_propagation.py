@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import chain
-from typing import Any
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
@@ -13,12 +12,12 @@ from argosy.sql.planner import plan
 PROPAGATED_OPERATORS = ("=", "<", "<=", ">", ">=", "in")
 
 
-def propagate_constants(root: Any) -> Any:
+def propagate_constants(root: plan.Node) -> plan.Node:
     """Derive `a.k = 5` from `a.k = b.k AND b.k = 5`, so that both tables can use their keys."""
     return transform_up(root, lambda node: _propagate(node) if isinstance(node, plan.Filter | plan.Join) else node)
 
 
-def _propagate(node: Any) -> Any:
+def _propagate(node: plan.Filter | plan.Join) -> plan.Node:
     if isinstance(node, plan.Join) and node.outer:
         return node
     known = dict.fromkeys(_known_conjuncts(node))
@@ -33,12 +32,13 @@ def _propagate(node: Any) -> Any:
             if predicate is not None and predicate not in known:
                 known[predicate] = None
                 derived.append(predicate)
-    return replace(node, condition=conjoin(node.condition, *derived)) if derived else node
+    condition = conjoin(node.condition, *derived) if derived else None
+    return node if condition is None else replace(node, condition=condition)
 
 
-def _known_conjuncts(node: Any) -> Iterator[Expression]:
+def _known_conjuncts(node: plan.Node) -> Iterator[Expression]:
     """Yield the conjuncts that filters and inner joins guarantee for all rows of `node`."""
-    if isinstance(node, plan.Filter | plan.Join) and not getattr(node, "outer", False):
+    if isinstance(node, plan.Filter) or (isinstance(node, plan.Join) and not node.outer):
         yield from split_conjuncts(node.condition)
         for each in plan.children(node):
             yield from _known_conjuncts(each)

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
@@ -12,13 +11,15 @@ from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import equality_operands, is_bound_by, transform_up
 from argosy.sql.planner import plan
 
+Conjuncts = tuple[Expression, ...]
 
-def fold_constants(root: Any) -> Any:
+
+def fold_constants(root: plan.Node) -> plan.Node:
     """Evaluate constant subexpressions. One that raises an error is kept, so that it fails only if reached."""
     return transform_up(root, lambda node: _map_expressions(node, fold))
 
 
-def _map_expressions(node: Any, transform: Callable[[Expression], Expression]) -> Any:
+def _map_expressions(node: plan.Node, transform: Callable[[Expression], Expression]) -> plan.Node:
     match node:
         case plan.Filter() | plan.Join() if node.condition is not None:
             return replace(node, condition=transform(node.condition))
@@ -50,7 +51,7 @@ def fold(expression: Expression) -> Expression:
         return folded
 
 
-def push_filters(root: Any) -> Any:
+def push_filters(root: plan.Node) -> plan.Node:
     """Move each conjunct down to the lowest node that provides all of its fields, ideally into a scan.
 
     A filter above an outer join is not pushed into its right side. There it would turn matched left rows into
@@ -62,7 +63,7 @@ def push_filters(root: Any) -> Any:
     return transform_up(root, _push_filter)
 
 
-def _push_filter(node: Any) -> Any:
+def _push_filter(node: plan.Node) -> plan.Node:
     if isinstance(node, plan.Filter):
         return _push(node.source, split_conjuncts(node.condition))
     if isinstance(node, plan.Join) and node.condition is not None and not node.full:
@@ -76,7 +77,7 @@ def _push_filter(node: Any) -> Any:
     return node
 
 
-def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tuple[Any, Any, Any]:
+def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tuple[Conjuncts, Conjuncts, Conjuncts]:
     """Split conjuncts into those that use only the left side, those that use only the right side, and the rest."""
     left: list[Expression] = []
     right: list[Expression] = []
@@ -91,7 +92,7 @@ def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tu
     return tuple(left), tuple(right), tuple(rest)
 
 
-def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
+def _push(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
     if not conjuncts:
         return node
     if volatile := [each for each in conjuncts if nodes.is_volatile(each)]:
@@ -104,13 +105,7 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
         case plan.SystemScan():
             return _push_keys(node, conjuncts)
         case plan.Join() if not node.full:
-            left, right, rest = _partition_conjuncts(node, conjuncts)
-            if node.outer:
-                right, rest = (), (*right, *rest)
-            pushed: Any = replace(node, left=_push(node.left, left), right=_push(node.right, right))
-            if node.outer:
-                return plan.with_filter(pushed, conjoin(*rest))
-            return replace(pushed, condition=conjoin(pushed.condition, *rest))
+            return _push_into_join(node, conjuncts)
         case plan.Filter():
             return _push(node.source, (*split_conjuncts(node.condition), *conjuncts))
         case plan.Distinct() | plan.Sort():
@@ -118,30 +113,41 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
         case plan.Project():
             return _push_through(node, conjuncts, trivial_outputs(node))
         case plan.GroupBy() if node.keys:
-            keys = {
-                field: key for field, key in zip(node.fields, node.keys, strict=False) if not nodes.is_volatile(key)
-            }
-            return _push_through(node, conjuncts, keys)
+            keys = zip(node.fields, node.keys, strict=False)
+            return _push_through(node, conjuncts, {field: key for field, key in keys if not nodes.is_volatile(key)})
         case plan.Apply() | plan.ProjectSet() | plan.Lateral():
-            added = set(node.fields).difference(node.source.fields)
-            rest = tuple(each for each in conjuncts if not added.isdisjoint(nodes.referenced_fields(each)))
-            pushed = replace(
-                node, source=_push(node.source, tuple(conjunct for conjunct in conjuncts if conjunct not in rest))
-            )
-            return plan.with_filter(pushed, conjoin(*rest))
+            return _push_to_source(node, conjuncts)
         case plan.SetOperation():
-            left = _push(node.left, _remap_fields(conjuncts, node.fields, node.left.fields))
-            # INTERSECT and EXCEPT need no filter on the right side, whose fields may be nullable where the output's are
-            # not.
-            if node.operator != "union":
-                return replace(node, left=left)
-            return replace(
-                node, left=left, right=_push(node.right, _remap_fields(conjuncts, node.fields, node.right.fields))
-            )
+            return _push_into_operands(node, conjuncts)
     return plan.with_filter(node, conjoin(*conjuncts))
 
 
-def _push_keys(scan: plan.SystemScan, conjuncts: tuple[Expression, ...]) -> Any:
+def _push_into_join(node: plan.Join, conjuncts: Conjuncts) -> plan.Node:
+    left, right, rest = _partition_conjuncts(node, conjuncts)
+    if node.outer:
+        return plan.with_filter(replace(node, left=_push(node.left, left)), conjoin(*right, *rest))
+    condition = conjoin(node.condition, *rest)
+    return replace(node, left=_push(node.left, left), right=_push(node.right, right), condition=condition)
+
+
+def _push_to_source(node: plan.Apply | plan.ProjectSet | plan.Lateral, conjuncts: Conjuncts) -> plan.Node:
+    """Push down the conjuncts that use none of the fields which `node` adds to its source."""
+    added = set(node.fields).difference(node.source.fields)
+    rest = tuple(each for each in conjuncts if not added.isdisjoint(nodes.referenced_fields(each)))
+    source = _push(node.source, tuple(each for each in conjuncts if each not in rest))
+    return plan.with_filter(replace(node, source=source), conjoin(*rest))
+
+
+def _push_into_operands(node: plan.SetOperation, conjuncts: Conjuncts) -> plan.Node:
+    def push(operand: plan.Node) -> plan.Node:
+        mapping = dict[Expression, Expression](zip(node.fields, operand.fields, strict=True))
+        return _push(operand, tuple(nodes.substitute(each, mapping.get) for each in conjuncts))
+
+    # INTERSECT and EXCEPT need no filter on the right side, whose fields may be nullable where the output's are not.
+    return replace(node, left=push(node.left), right=push(node.right) if node.operator == "union" else node.right)
+
+
+def _push_keys(scan: plan.SystemScan, conjuncts: Conjuncts) -> plan.Node:
     """Turn each equality of a column with a value into a key of the scan. A correlated subquery then reads few rows."""
     rest = []
     for conjunct in conjuncts:
@@ -154,12 +160,9 @@ def _push_keys(scan: plan.SystemScan, conjuncts: tuple[Expression, ...]) -> Any:
     return plan.with_filter(scan, conjoin(*rest))
 
 
-def _remap_fields(conjuncts: tuple[Expression, ...], fields: Any, targets: Any) -> tuple[Expression, ...]:
-    mapping = dict(zip(fields, targets, strict=True))
-    return tuple(nodes.substitute(conjunct, mapping.get) for conjunct in conjuncts)
-
-
-def _push_through(node: Any, conjuncts: tuple[Expression, ...], mapping: dict[Any, Expression]) -> Any:
+def _push_through(
+    node: plan.Project | plan.GroupBy, conjuncts: Conjuncts, mapping: dict[Expression, Expression]
+) -> plan.Node:
     """Push down the conjuncts whose fields are all in `mapping`: a projection's trivial outputs or group keys."""
     pushable = tuple(
         conjunct for conjunct in conjuncts if all(each in mapping for each in nodes.referenced_fields(conjunct))

@@ -5,7 +5,6 @@ The test is sound but not complete. A parameter implies nothing about its value,
 
 import operator
 from collections.abc import Sequence
-from typing import Any
 
 from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts
 
@@ -67,5 +66,5 @@ def _is(term: Expression, *names: str) -> bool:
     return isinstance(term, Operation) and term.name in names
 
 
-def _arguments(term: Expression) -> tuple[Any, ...]:
+def _arguments(term: Expression) -> tuple[Expression, ...]:
     return term.arguments if isinstance(term, Operation) else ()

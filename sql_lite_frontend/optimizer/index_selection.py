@@ -8,16 +8,18 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
+from itertools import chain
 from math import prod
-from typing import Any
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import SPANS_MAX
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression import nodes
-from argosy.sql.expression.compiler import unwrap_subquery_result
+from argosy.sql.expression.compiler import InSet, unwrap_subquery_result
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
@@ -31,7 +33,7 @@ from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
 
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 # Casts of a number to the nearest value of another type. They never reverse the order of two values.
-NEAREST_VALUE_CASTS: dict[Type, Callable[[Any], Any]] = {
+NEAREST_VALUE_CASTS: dict[Type, Callable[[Value], Value]] = {
     Type.INTEGER: lambda number: round(max(INTEGER_MIN, min(INTEGER_MAX, number))),
     Type.REAL: lambda number: canonical_float(float(number)),
     Type.NUMERIC: Decimal,
@@ -51,7 +53,10 @@ class RequiredProperties:
     outputs: tuple[Expression, ...] | None = None
 
 
-def select_indexes(root: Any) -> Any:
+NO_REQUIREMENTS = RequiredProperties()
+
+
+def select_indexes(root: plan.Node) -> plan.Node:
     """Choose the index of each scan, and narrow the scan to the spans that its condition allows.
 
     Candidates are compared by these criteria, in order:
@@ -68,13 +73,13 @@ def select_indexes(root: Any) -> Any:
     A secondary index whose columns are unconstrained is used only if it is partial, or to provide an order if the query
     has a limit or the index is covering.
     """
-    return _select(root, RequiredProperties(), None)
+    return _select(root, NO_REQUIREMENTS, None)
 
 
-def _select(node: Any, required: RequiredProperties, sort: plan.Sort | None) -> Any:
+def _select(node: plan.Node, required: RequiredProperties, sort: plan.Sort | None) -> plan.Node:
     match node:
         case plan.Scan():
-            return _best_access_path(node, required)
+            return best_access_path(node, required)
         case plan.Limit():
             inner = RequiredProperties(has_limit=node.limit is not None)
             return map_children(node, lambda each: _select(each, inner, None))
@@ -84,10 +89,11 @@ def _select(node: Any, required: RequiredProperties, sort: plan.Sort | None) -> 
             order = () if sort is None else required_ordering(sort, node)
             child_required = RequiredProperties(order, required.has_limit, node.expressions)
             return map_children(node, lambda each: _select(each, child_required, None))
-    return map_children(node, lambda each: _select(each, RequiredProperties(), None))
+    return map_children(node, lambda each: _select(each, NO_REQUIREMENTS, None))
 
 
-def _best_access_path(scan: plan.Scan, required: RequiredProperties) -> plan.Scan:
+def best_access_path(scan: plan.Scan, required: RequiredProperties = NO_REQUIREMENTS) -> plan.Scan:
+    """Return the scan with the index and the spans that `select_indexes` chooses for it."""
     scans = [_constrain_scan(scan, index) for index in scan.table.readable_indexes]
     scans += [_constrain_computed(scan, each) for each in scan.table.indexes if _is_usable_computed(scan, each)]
     candidates = [(_rank(constrained, required), constrained) for constrained in scans]
@@ -104,7 +110,7 @@ def _is_useful_for_order(scan: plan.Scan, required: RequiredProperties) -> bool:
     return _provides_order(scan, required) and (required.has_limit or _is_covering(scan, required))
 
 
-def _rank(scan: plan.Scan, required: RequiredProperties) -> tuple[Any, ...]:
+def _rank(scan: plan.Scan, required: RequiredProperties) -> tuple[int, ...]:
     is_primary, span = scan.index.is_primary, scan.span
     ends = (span.low is not None) + (span.high is not None)
     has_full_key = scan.is_point and not span.has_subquery
@@ -153,7 +159,7 @@ def _constrain_computed(scan: plan.Scan, index: Index) -> plan.Scan:
     expressions = tuple(map(fold, bind_index_expressions(index, scan.fields)))
     if not expressions:
         return _constrain_scan(scan, index)
-    columns = {each: Field("", each.type, each.nullable) for each in expressions}
+    columns: dict[Expression, Expression] = {each: Field("", each.type, each.nullable) for each in expressions}
     condition = None if scan.condition is None else nodes.substitute(scan.condition, columns.get)
     as_columns = replace(scan, condition=condition, index_expressions=tuple(columns[each] for each in expressions))
     span = _constrain_scan(as_columns, index).span
@@ -245,30 +251,32 @@ def _equality_values(conjunct: Expression, field: Field) -> tuple[Expression, ..
         return ()
     if conjunct.name == "or":
         branch_values = [_equality_values(each, field) for each in conjunct.arguments]
-        return tuple(value for values in branch_values for value in values) if all(branch_values) else ()
-    if conjunct.name == "in" and conjunct.arguments[0] is field:
-        values = [_coerce_to_field(each, field) for each in conjunct.arguments[1:]]
-        return tuple(each for each in values if each is not None) if None not in values else ()
-    if conjunct.name == "among":
-        test, subquery_result = conjunct.arguments
-        return (
-            (_subquery_values(subquery_result, field),)
-            if test is field and isinstance(subquery_result, Parameter)
-            else ()
-        )
-    if conjunct.name == "= any":
-        test, array = conjunct.arguments
-        return (_array_values(array, field),) if test is field and not nodes.referenced_fields(array) else ()
-    if conjunct.name == "is_null":
-        return (plan.NULL,) if conjunct.arguments[0] is field and field.nullable else ()
-    return tuple(value for name, value, _ in _comparisons((conjunct,), field) if name == "=")
+        return tuple(chain.from_iterable(branch_values)) if all(branch_values) else ()
+    if conjunct.name == "=":
+        return tuple(value for _, value, _ in _comparisons((conjunct,), field))
+    return _listed_values(conjunct, field) if conjunct.arguments and conjunct.arguments[0] is field else ()
+
+
+def _listed_values(test: Operation, field: Field) -> tuple[Expression, ...]:
+    """Return the values that IN, `= ANY` or IS NULL allows for `field`, which is its first operand."""
+    match test.name, test.arguments[1:]:
+        case "in", items:
+            values = [value for each in items if (value := _coerce_to_field(each, field)) is not None]
+            return tuple(values) if len(values) == len(items) else ()
+        case "among", (Parameter() as result,):
+            return (_subquery_values(result, field),)
+        case "= any", (array,) if not nodes.referenced_fields(array):
+            return (_array_values(array, field),)
+        case "is_null", _ if field.nullable:
+            return (plan.NULL,)
+    return ()
 
 
 def _subquery_values(subquery_result: Parameter, field: Field) -> Expression:
     """Return an expression for all values of an IN subquery, converted to the type of `field`."""
     nearest = NEAREST_VALUE_CASTS.get(field.type)
 
-    def values(result: Any) -> list[Any]:
+    def values(result: InSet | SqlError) -> list[Value]:
         members = unwrap_subquery_result(result).values
         return list(members) if nearest is None else list(map(nearest, members))
 
@@ -279,7 +287,7 @@ def _array_values(array: Expression, field: Field) -> Expression:
     """Return an expression for the non-NULL elements of an array, converted to the type of `field`."""
     nearest = NEAREST_VALUE_CASTS.get(field.type) if array.type.element is not field.type else None
 
-    def values(elements: Array | None) -> list[Any]:
+    def values(elements: Array | None) -> list[Value]:
         members = () if elements is None else elements.members - {None}
         return list(members if nearest is None else map(nearest, members))
 

@@ -1,7 +1,6 @@
 """The rule that chooses the keys and the method of each join."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.expression.nodes import Expression, conjoin, split_conjuncts
 from argosy.sql.optimizer.visitor import equality_operands, is_bound_by, transform_up
@@ -12,7 +11,7 @@ from argosy.sql.storage.catalog import Index
 KeyPair = tuple[Expression, Expression]
 
 
-def select_joins(root: Any) -> Any:
+def select_joins(root: plan.Node) -> plan.Node:
     """Turn equalities between the two sides of each join into join keys, and choose the join method."""
     return transform_up(root, lambda node: _plan_join(node) if isinstance(node, plan.Join) else node)
 
@@ -55,26 +54,16 @@ def _try_lookup_join(node: plan.Join) -> plan.Join | None:
 
     If the left side reads only part of a table, the join becomes a lookup join. Otherwise scanning both tables costs
     less per row, so lookups are only an option for the case that the left side turns out to be small.
-
-    A unique key is preferred, then a longer index prefix, then the primary key. Equalities that the index does not
-    cover are evaluated on the joined rows. A non-unique prefix must be longer than that of the right scan's own span.
+    Equalities that the index does not cover are evaluated on the joined rows.
     """
     right = node.right
     if not isinstance(right, plan.Scan):
         return None
-    best: tuple[Any, ...] | None = None
-    for index in right.table.readable_indexes:
-        index_pairs = _index_prefix_pairs(list(zip(node.left_keys, node.right_keys, strict=True)), right, index)
-        is_unique = index.is_unique_prefix(len(index_pairs))
-        rank = (is_unique and index.is_primary, is_unique, len(index_pairs))
-        narrower = is_unique or len(index_pairs) > len(right.span.equal)
-        if index_pairs and narrower and (best is None or rank > best[0]):
-            best = (rank, index, index_pairs)
-    if best is None:
-        return None
-    (_, is_unique, _), index, index_pairs = best
-    lookup_scan = replace(right, span=plan.Span(), index=index, condition=right.original_condition)
     key_pairs = list(zip(node.left_keys, node.right_keys, strict=True))
+    if (best := _best_lookup_index(key_pairs, right)) is None:
+        return None
+    index, index_pairs = best
+    lookup_scan = replace(right, span=plan.Span(), index=index, condition=right.original_condition)
     residual = [pair for pair in key_pairs if pair not in index_pairs]
     join = replace(
         node,
@@ -84,12 +73,28 @@ def _try_lookup_join(node: plan.Join) -> plan.Join | None:
     )
     if is_constrained(node.left):
         return replace(join, right=lookup_scan, lookup=True)
-    if not is_unique:  # A hash join needs all keys, because the indexed ones alone may match very many rows.
+    # A hash join needs all keys, because the indexed ones alone may match very many rows.
+    if not index.is_unique_prefix(len(index_pairs)):
         if not _is_filtered(node.left) or (residual and not right.table_rows):
             return None
         left_keys, right_keys = zip(*index_pairs, *residual, strict=True)
         join = replace(node, left_keys=left_keys, right_keys=right_keys)
     return replace(join, right_lookup=lookup_scan, lookup_keys=len(index_pairs))
+
+
+def _best_lookup_index(key_pairs: list[KeyPair], scan: plan.Scan) -> tuple[Index, list[KeyPair]] | None:
+    """Return the index for lookups, and the pairs that it covers.
+
+    A unique key is preferred, then a longer index prefix, then the primary key. A non-unique prefix must be longer
+    than that of the scan's own span.
+    """
+    best, best_rank = None, (False, False, len(scan.span.equal))
+    for index in scan.table.readable_indexes:
+        pairs = _index_prefix_pairs(key_pairs, scan, index)
+        is_unique = index.is_unique_prefix(len(pairs))
+        if pairs and (rank := (is_unique and index.is_primary, is_unique, len(pairs))) > best_rank:
+            best, best_rank = (index, pairs), rank
+    return best
 
 
 def _add_left_lookup(node: plan.Join) -> plan.Join:
@@ -121,7 +126,7 @@ def _index_prefix_pairs(pairs: list[KeyPair], scan: plan.Scan, index: Index) -> 
     return prefix_pairs
 
 
-def is_constrained(node: Any) -> bool:
+def is_constrained(node: plan.Node) -> bool:
     """Return whether the first input reads only part of a table, so that later ones are looked up if possible."""
     while isinstance(node, plan.Join | plan.Filter):
         if isinstance(node, plan.Join) and node.full:
@@ -130,7 +135,7 @@ def is_constrained(node: Any) -> bool:
     return isinstance(node, plan.Values | plan.WorkTable) or (isinstance(node, plan.Scan) and not node.span.is_full)
 
 
-def _is_filtered(node: Any) -> bool:
+def _is_filtered(node: plan.Node) -> bool:
     """Return whether the subtree contains a filter, a limit, a function's rows or a scan with a condition."""
     if isinstance(node, plan.Filter | plan.Limit | plan.ProjectSet) or (
         isinstance(node, plan.Scan) and node.original_condition is not None

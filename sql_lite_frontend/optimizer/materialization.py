@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.limits import FEW_LOOKUPS, PROBE_COST
 from argosy.sql.expression import nodes
@@ -14,7 +13,7 @@ from argosy.sql.planner import plan
 OuterParams = frozenset[int]  # positions of the parameters that hold columns of an outer row
 
 
-def materialize_scans(root: Any, table_rows: TableRows) -> Any:
+def materialize_scans(root: plan.Node, table_rows: TableRows) -> plan.Node:
     """Materialize each scan in a correlated subquery whose span is the same for all outer rows.
 
     A scan is left alone if it is a point read or if there is only one outer row. If the outer row determines its span,
@@ -23,7 +22,7 @@ def materialize_scans(root: Any, table_rows: TableRows) -> Any:
     return _materialize(root, frozenset(), table_rows)
 
 
-def _materialize(node: Any, outer_params: OuterParams, table_rows: TableRows) -> Any:
+def _materialize(node: plan.Node, outer_params: OuterParams, table_rows: TableRows) -> plan.Node:
     match node:
         case plan.Scan() if (
             outer_params and not node.is_point and not _is_correlated(_span_expressions(node.span), outer_params)
@@ -50,7 +49,7 @@ def _reads_in_table_order(scan: plan.Scan) -> bool:
     return index.is_primary or len(span.equal) >= len(index.columns)
 
 
-def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, size: int) -> Any:
+def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, size: int) -> plan.Node:
     keys = [_correlated_equality(each, outer_params) for each in split_conjuncts(scan.original_condition)]
     if not any(pair and isinstance(pair[1], Parameter) for pair in keys):
         return scan
@@ -61,7 +60,7 @@ def _adaptive_scan(scan: plan.Scan, outer_params: OuterParams, size: int) -> Any
     return plan.AdaptiveScan(scan, cached, max(FEW_LOOKUPS, size // PROBE_COST))
 
 
-def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> Any:
+def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> plan.Node:
     uncorrelated: list[Expression] = []
     pairs: list[tuple[Expression, Expression]] = []
     residual: list[Expression] = []
@@ -108,7 +107,7 @@ def _is_correlated(expressions: Iterable[Expression], outer_params: OuterParams)
     return any(isinstance(part, Parameter) and part.position in outer_params for part in parts)
 
 
-def _is_one_row(node: Any) -> bool:
+def _is_one_row(node: plan.Node) -> bool:
     while isinstance(node, plan.Filter | plan.Project | plan.Apply):
         node = node.source
     if isinstance(node, plan.Scan):

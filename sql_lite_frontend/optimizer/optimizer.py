@@ -1,7 +1,7 @@
 """The optimizer's entry point, which applies the rewrite rules in a fixed order."""
 
-from functools import partial
-from typing import Any
+from dataclasses import replace
+from functools import partial, reduce
 
 from argosy.sql.optimizer.column_pruning import prune_columns
 from argosy.sql.optimizer.constant_propagation import propagate_constants
@@ -15,6 +15,7 @@ from argosy.sql.optimizer.materialization import materialize_scans
 from argosy.sql.optimizer.projection_merge import merge_projections
 from argosy.sql.optimizer.sort_limit import eliminate_sorts, optimize_min_max, push_limits
 from argosy.sql.optimizer.visitor import Rule
+from argosy.sql.planner import plan
 
 # These rules put the conditions in place, which the estimates for the join order rely on.
 LOGICAL_RULES: tuple[Rule, ...] = (
@@ -44,8 +45,11 @@ def rules(table_rows: TableRows) -> tuple[Rule, ...]:
     )
 
 
-def optimize(root: Any, table_rows: TableRows) -> Any:
+def optimize(root: plan.Root, table_rows: TableRows) -> plan.Root:
     """Apply all rules to a plan."""
-    for rule in rules(table_rows):
-        root = rule(root)
-    return root
+    return reduce(apply_rule, rules(table_rows), root)
+
+
+def apply_rule(root: plan.Root, rule: Rule) -> plan.Root:
+    """Apply one rule to a query, or to the source of a write."""
+    return replace(root, source=rule(root.source)) if isinstance(root, plan.Write) else rule(root)

@@ -1,7 +1,6 @@
 """The rule that merges a projection with a trivial projection below it."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter
@@ -9,12 +8,12 @@ from argosy.sql.optimizer.visitor import transform_up
 from argosy.sql.planner import plan
 
 
-def merge_projections(root: Any) -> Any:
+def merge_projections(root: plan.Node) -> plan.Node:
     """Merge trivial projections, such as those of subqueries in FROM, so that later rules can see the scan."""
     return transform_up(root, _merge)
 
 
-def _merge(node: Any) -> Any:
+def _merge(node: plan.Node) -> plan.Node:
     if not isinstance(node, plan.Project) or not isinstance(node.source, plan.Project):
         return node
     mapping = trivial_outputs(node.source)

@@ -1,7 +1,6 @@
 """The rules for MIN and MAX on key columns, sort elimination and limit pushdown."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, is_volatile
@@ -11,7 +10,7 @@ from argosy.sql.planner import plan
 FILTERED_MIN_MAX_LIMIT = 2  # most MIN and MAX aggregates that are rewritten over a filtered scan
 
 
-def optimize_min_max(root: Any) -> Any:
+def optimize_min_max(root: plan.Node) -> plan.Node:
     """Rewrite MIN or MAX of a key's first column to read one row from the start or the end of that index.
 
     With several such aggregates, each reads its own row, and the aggregation runs over the union of those rows.
@@ -49,7 +48,7 @@ def _is_leading_key_column(field: Field, scan: plan.Scan) -> bool:
 
 def _first_row_plan(
     scan: plan.Scan, field: Field, descending: bool, output_fields: tuple[Field, ...], position: int
-) -> Any:
+) -> plan.Node:
     """Return a plan for the first row in `field` order, with the field at `position` and NULL in other columns."""
     if field.nullable and not descending:  # NULL sorts first, so MIN has to skip it.
         not_null = Operation("not", (Operation("is_null", (field,), Type.BOOLEAN, False),), Type.BOOLEAN, False)
@@ -63,12 +62,12 @@ def _first_row_plan(
     return plan.Limit(rows, Constant(1, Type.INTEGER), None)
 
 
-def eliminate_sorts(root: Any) -> Any:
+def eliminate_sorts(root: plan.Node) -> plan.Node:
     """Remove each sort whose order a forward or reverse scan already provides."""
     return transform_up(root, lambda node: _eliminate_sort(node) if isinstance(node, plan.Sort) else node)
 
 
-def _eliminate_sort(sort: plan.Sort) -> Any:
+def _eliminate_sort(sort: plan.Sort) -> plan.Node:
     source = sort.source
     if not isinstance(source, plan.Project) or not isinstance(source.source, plan.Scan):
         return sort
@@ -110,12 +109,12 @@ def scan_direction(scan: plan.Scan, ordering: Ordering) -> bool | None:
     return bool(sort_keys) and sort_keys[0][1].descending
 
 
-def push_limits(root: Any) -> Any:
+def push_limits(root: plan.Node) -> plan.Node:
     """Pass each limit down as a hint, so that sorts keep fewer rows and scans start with smaller pages."""
     return transform_up(root, lambda node: _push_limit(node) if isinstance(node, plan.Limit) else node)
 
 
-def _push_limit(node: plan.Limit) -> Any:
+def _push_limit(node: plan.Limit) -> plan.Node:
     if node.limit is None or node.limit.nullable or is_volatile(node.limit):
         return node
     limit_hint = node.limit
@@ -128,7 +127,7 @@ def _push_limit(node: plan.Limit) -> Any:
     return replace(node, source=_set_limit_hint(node.source, limit_hint))
 
 
-def _set_limit_hint(node: Any, limit_hint: Expression) -> Any:
+def _set_limit_hint(node: plan.Node, limit_hint: Expression) -> plan.Node:
     match node:
         case plan.Sort() | plan.Scan():
             return replace(node, limit_hint=limit_hint)

@@ -13,6 +13,7 @@ from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.functions.accumulators import Count
 from argosy.sql.planner.system.nodes import SystemScan as SystemScan
 from argosy.sql.storage.catalog import Check, Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
@@ -217,7 +218,7 @@ class Aggregate:
     distinct: bool
     separator: str | None = None
     order: tuple[tuple[bool, bool], ...] = ()
-    accumulator: Any = field(default=None, compare=False)
+    accumulator: Callable[[], Count] | None = field(default=None, compare=False)
     copy: int = 0
 
 
@@ -609,19 +610,23 @@ class Delete:
         return self.table.indexes
 
 
-Node = (
-    Scan | SystemScan | Values | Series | WorkTable | Filter | Project | ProjectSet | Join | Lateral | Apply | GroupBy
-    | Window | Distinct | DistinctOn | Sort | Limit | SetOperation | Recursive | Materialize | AdaptiveScan
-)  # fmt: skip
+Leaf = Scan | Values | SystemScan | Series | WorkTable
+CachedScan = Materialize | AdaptiveScan
+Unary = Project | Filter | Sort | Limit | GroupBy | Window | Distinct | DistinctOn | ProjectSet | CachedScan
+Binary = Join | SetOperation | Recursive
+Correlated = Apply | Lateral
+Node = Leaf | Unary | Binary | Correlated  # the nodes that produce rows
 Write = Insert | Update | Delete
 Root = Node | Write
-
-CHILD_ATTRIBUTES = ("source", "left", "right", "query")  # the attributes that hold child nodes
 
 
 def children(node: Root) -> list[Node]:
     """Return the child nodes of `node`."""
-    return [getattr(node, name) for name in CHILD_ATTRIBUTES if hasattr(node, name)]
+    if isinstance(node, Leaf):
+        return []
+    if isinstance(node, Binary):
+        return [node.left, node.right]
+    return [node.source, node.query] if isinstance(node, Correlated) else [node.source]
 
 
 def walk(node: Root) -> Iterator[Any]:

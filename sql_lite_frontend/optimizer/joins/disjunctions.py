@@ -3,13 +3,12 @@
 Such a condition is then evaluated earlier and for more rows, so only those that cannot raise an error are taken.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Operation, conjoin, split_conjuncts
+from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
 from argosy.sql.optimizer.joins.graph import flatten
 from argosy.sql.optimizer.visitor import equality_operands, transform_up
 from argosy.sql.planner import plan
@@ -18,12 +17,12 @@ INFALLIBLE = frozenset(("and", "or", "not", "=", "<>", "<", "<=", ">", ">=", "in
 Branches = list[list[Expression]]  # the conjuncts of each operand of an OR
 
 
-def factor_disjunctions(root: Any) -> Any:
+def factor_disjunctions(root: plan.Node) -> plan.Node:
     """Turn `(a AND b) OR (a AND c)` into `a AND (b OR c)`, and add what an OR implies for each table of a join."""
     return transform_up(root, _factor_node)
 
 
-def _factor_node(node: Any) -> Any:
+def _factor_node(node: plan.Node) -> plan.Node:
     if not isinstance(node, plan.Filter | plan.Join) or not any(map(_is_or, split_conjuncts(node.condition))):
         return node
     inputs = [each for child in plan.children(node) for each in flatten(child)[0]]
@@ -41,13 +40,13 @@ def _is_or(expression: Expression) -> bool:
     return isinstance(expression, Operation) and expression.name == "or"
 
 
-def _branches(expression: Any) -> Branches:
-    if not _is_or(expression):
+def _branches(expression: Expression) -> Branches:
+    if not isinstance(expression, Operation) or expression.name != "or":
         return [list(split_conjuncts(expression))]
     return [branch for each in expression.arguments for branch in _branches(each)]
 
 
-def _factor(disjunction: Expression, inputs: Sequence[Any]) -> Iterator[Expression]:
+def _factor(disjunction: Expression, inputs: Sequence[plan.Node]) -> Iterator[Expression]:
     """Yield conjuncts that together select the same rows as the OR."""
     branches = _branches(disjunction)
     shared = set.intersection(*({_identity(each) for each in branch if _is_infallible(each)} for branch in branches))
@@ -57,16 +56,20 @@ def _factor(disjunction: Expression, inputs: Sequence[Any]) -> Iterator[Expressi
         if not all(branches):  # One operand has no other condition.
             return
         disjunction = _disjoin(branches)
-    used = nodes.referenced_fields(disjunction)
+    yield from _implied_filters(branches, nodes.referenced_fields(disjunction), inputs)
+    yield disjunction
+
+
+def _implied_filters(branches: Branches, used: Iterable[Field], inputs: Sequence[plan.Node]) -> Iterator[Expression]:
+    """Yield an OR for each input on which all branches have a condition, unless the whole OR is about that input."""
     for fields in (set(each.fields) for each in inputs):
         if not fields.isdisjoint(used) and not fields.issuperset(used):
             implied = [[each for each in branch if _is_filter_of(each, fields)] for branch in branches]
             if all(implied):
                 yield _disjoin(implied)
-    yield disjunction
 
 
-def _identity(conjunct: Expression) -> Any:
+def _identity(conjunct: Expression) -> Hashable:
     """Return a value that is the same for equal conjuncts, and for `a = b` and `b = a`."""
     return frozenset(equality_operands(conjunct)) or conjunct
 
@@ -75,7 +78,7 @@ def _is_infallible(expression: Expression) -> bool:
     return all(each.name in INFALLIBLE for each in nodes.walk(expression) if isinstance(each, Operation))
 
 
-def _is_filter_of(conjunct: Expression, fields: set[Any]) -> bool:
+def _is_filter_of(conjunct: Expression, fields: set[Field]) -> bool:
     used = nodes.referenced_fields(conjunct)
     return bool(used) and fields.issuperset(used) and _is_infallible(conjunct)
 

@@ -2,10 +2,9 @@
 
 from collections.abc import Mapping
 from math import prod
-from typing import Any
 
 from argosy.sql.expression.nodes import Constant, Expression, Operation
-from argosy.sql.optimizer.index_selection import select_indexes
+from argosy.sql.optimizer.index_selection import best_access_path
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 
@@ -48,10 +47,10 @@ def selectivity(condition: Expression | None) -> float:
     return SELECTIVITIES.get(condition.name, OTHER)
 
 
-def estimate(node: Any, table_rows: TableRows) -> tuple[float, float]:
+def estimate(node: plan.Node, table_rows: TableRows) -> tuple[float, float]:
     """Return the number of rows that `node` produces, and the number that it reads to do so."""
     if isinstance(node, plan.Scan):
-        return _estimate_scan(select_indexes(node), table_rows(node.table))
+        return _estimate_scan(best_access_path(node), table_rows(node.table))
     if isinstance(node, plan.Values):
         return len(node.rows), 0.0
     inputs = [estimate(each, table_rows) for each in plan.children(node)]
@@ -59,7 +58,7 @@ def estimate(node: Any, table_rows: TableRows) -> tuple[float, float]:
     return min(max(1.0, _output_rows(node, counts)), ROWS_MAX), read
 
 
-def _output_rows(node: Any, counts: list[float]) -> float:
+def _output_rows(node: plan.Node, counts: list[float]) -> float:
     match node:
         case plan.Filter():
             return counts[0] * selectivity(node.condition)

@@ -3,9 +3,8 @@
 A set of inputs is a bit mask of their numbers.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, conjoin, split_conjuncts
@@ -15,14 +14,9 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import bind_comparison
 
 
-def is_inner_join(node: Any) -> bool:
-    """Return whether `node` is an inner join."""
-    return isinstance(node, plan.Join) and not node.outer
-
-
-def flatten(node: Any) -> tuple[list[Any], list[Expression]]:
+def flatten(node: plan.Node) -> tuple[list[plan.Node], list[Expression]]:
     """Return the inputs of a tree of inner joins from left to right, and the conjuncts of its conditions."""
-    if not is_inner_join(node):
+    if not isinstance(node, plan.Join) or node.outer:
         return [node], []
     (left, left_conjuncts), (right, right_conjuncts) = flatten(node.left), flatten(node.right)
     return left + right, [*left_conjuncts, *right_conjuncts, *split_conjuncts(node.condition)]
@@ -60,7 +54,7 @@ class Edge:
 class JoinGraph:
     """The inputs of a join, and for each of them the `classes` of equal fields and the other `edges` that use it."""
 
-    def __init__(self, inputs: Sequence[Any], conjuncts: Sequence[Expression]) -> None:
+    def __init__(self, inputs: Sequence[plan.Node], conjuncts: Sequence[Expression]) -> None:
         self.inputs = inputs
         self.owners = {field: number for number, each in enumerate(inputs) for field in each.fields}
         self._conjuncts = [Edge(each, self._mask(nodes.referenced_fields(each))) for each in conjuncts]
@@ -80,7 +74,7 @@ class JoinGraph:
             for number in members(equal.inputs):
                 self.classes[number].append(equal)
 
-    def _mask(self, fields: Any) -> int:
+    def _mask(self, fields: Iterable[Field]) -> int:
         return sum({1 << self.owners[each] for each in fields})
 
     def links(self, joined: int, number: int) -> tuple[list[EqualFields], list[Edge]]:
@@ -89,7 +83,7 @@ class JoinGraph:
         classes = [each for each in self.classes[number] if each.inputs & joined]
         return classes, [each for each in self.edges[number] if not each.inputs & ~available]
 
-    def build(self, order: Sequence[int]) -> Any:
+    def build(self, order: Sequence[int]) -> plan.Node:
         """Return the left-deep tree for an order, with each conjunct in the lowest join that can evaluate it."""
         root, joined, pending = self.inputs[order[0]], 1 << order[0], self._conjuncts
         for number in order[1:]:

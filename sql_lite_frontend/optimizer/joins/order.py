@@ -10,14 +10,13 @@ from dataclasses import dataclass, replace
 from functools import reduce
 from math import prod
 from operator import and_
-from typing import Any
 
 from argosy.sql.base.limits import KEY_LOOKUP_COST, KEYS_MAX, SPAN_LOOKUP_COST
 from argosy.sql.expression.nodes import Field
-from argosy.sql.optimizer.index_selection import select_indexes
+from argosy.sql.optimizer.index_selection import best_access_path, select_indexes
 from argosy.sql.optimizer.join_selection import is_constrained
 from argosy.sql.optimizer.joins.estimates import ROWS_MAX, TableRows, estimate, selectivity
-from argosy.sql.optimizer.joins.graph import EqualFields, JoinGraph, flatten, is_inner_join, members
+from argosy.sql.optimizer.joins.graph import EqualFields, JoinGraph, flatten, members
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
 
@@ -26,9 +25,9 @@ REQUIRED_SHARE, REQUIRED_SAVING = 0.15, 2_000  # by how much another order must 
 ALL_STARTS_MAX = 12  # With more inputs, only some are tried as the first.
 
 
-def order_joins(node: Any, table_rows: TableRows) -> Any:
+def order_joins(node: plan.Node, table_rows: TableRows) -> plan.Node:
     """Reorder each tree of inner joins, and note the size of each table in it on its scan."""
-    if not is_inner_join(node):
+    if not isinstance(node, plan.Join) or node.outer:
         return map_children(node, lambda each: order_joins(each, table_rows))
     inputs, conjuncts = flatten(node)
     graph = JoinGraph([order_joins(each, table_rows) for each in inputs], conjuncts)
@@ -43,9 +42,10 @@ def order_joins(node: Any, table_rows: TableRows) -> Any:
 
 def _follows_keys(graph: JoinGraph) -> bool:
     """Return whether the written order reads part of one table and looks up all others, so that sizes do not matter."""
-    if not all(isinstance(each, plan.Scan) for each in graph.inputs):
+    scans = [each for each in graph.inputs if isinstance(each, plan.Scan)]
+    if len(scans) < len(graph.inputs):
         return False
-    first, *others = (select_indexes(each) for each in graph.inputs)
+    first, *others = map(best_access_path, scans)
     if first.span.is_full or first.span.has_subquery:
         return False
     for number, scan in enumerate(others, 1):
@@ -56,7 +56,7 @@ def _follows_keys(graph: JoinGraph) -> bool:
     return True
 
 
-def _lookup(node: Any, classes: Sequence[EqualFields]) -> bool | None:
+def _lookup(node: plan.Node, classes: Sequence[EqualFields]) -> bool | None:
     """Return whether an index for looking up rows by these join columns is unique, or None if there is no index."""
     if not isinstance(node, plan.Scan):
         return None
@@ -65,7 +65,7 @@ def _lookup(node: Any, classes: Sequence[EqualFields]) -> bool | None:
     return any(each.unique and positions.issuperset(each.columns) for each in indexes) if indexes else None
 
 
-def _streams(node: Any) -> bool:
+def _streams(node: plan.Node) -> bool:
     """Return whether an input must come first: a hash table of it might be endless, or be rebuilt in each iteration."""
     return any(isinstance(each, plan.Recursive | plan.WorkTable) for each in plan.walk(node))
 
@@ -162,5 +162,5 @@ class OrderSearch:
         return cost if state.rows > KEYS_MAX else min(cost, lookups)
 
 
-def _is_unique(field: Field, node: Any) -> bool:
+def _is_unique(field: Field, node: plan.Node) -> bool:
     return isinstance(node, plan.Scan) and any(each.columns == (field.position,) for each in node.table.unique_indexes)

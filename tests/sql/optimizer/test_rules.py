@@ -46,7 +46,7 @@ class OptimizerHarness:
         root, table_rows = next(each for each in calls if each[1] is calls[-1][1])
         shown = []
         for rule in (None, *optimizer.rules(table_rows)):
-            root = rule(root) if rule else root
+            root = optimizer.apply_rule(root, rule) if rule else root
             if (lines := format_plan(PreparedPlan(root, (), (), 0), lambda node: "")) != shown:
                 yield f"{getattr(rule, 'func', rule).__name__ if rule else 'planner'}:"
                 yield from (f"  {line}" for line in lines)

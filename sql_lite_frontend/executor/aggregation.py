@@ -7,11 +7,11 @@ partition. Further values of DISTINCT aggregates are set aside too, and are dedu
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import islice
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import HeldMemory, Reservation, estimate_row_bytes
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
@@ -24,11 +24,12 @@ from argosy.sql.executor.spill.spool import Partitions, Spool
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_non_null_values, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.functions import aggregate as functions
-from argosy.sql.functions.accumulators import Collector
+from argosy.sql.functions.accumulators import Collector, Count
 from argosy.sql.functions.aggregate import DistinctAggregate
 from argosy.sql.planner import plan
 
-Groups = dict[tuple[Any, ...], list[Any]]  # the accumulators of each key
+Accumulator = Count | DistinctAggregate
+Groups = dict[Row, list[Accumulator]]  # the accumulators of each key
 
 LONG_COLLECTION = 10_000  # Sorting and combining more values than this takes longer than a few turns.
 
@@ -116,10 +117,10 @@ class HashAggregate:
             self._overflow = self._overflow or self._execution.partitions(self._level)
             self._overflow.add(diverted_keys, diverted)
 
-    def _partition(self, rows: Rows) -> dict[tuple[Any, ...], Rows]:
+    def _partition(self, rows: Rows) -> dict[Row, Rows]:
         if self._aggregation.keys is None:
             return {(): rows}
-        parts: dict[tuple[Any, ...], Rows] = {}
+        parts: dict[Row, Rows] = {}
         for key, row in zip(self._aggregation.keys(rows, self._execution.params), rows, strict=True):
             batch = parts.get(key)
             if batch is None:
@@ -128,11 +129,11 @@ class HashAggregate:
                 batch.append(row)
         return parts
 
-    def _accumulate(self, states: list[Any], rows: Rows) -> None:
+    def _accumulate(self, states: list[Accumulator], rows: Rows) -> None:
         params = self._execution.params
         for state, inputs in zip(states, self._aggregation.inputs, strict=True):
             values = inputs(rows, params)
-            if type(state) is DistinctAggregate:
+            if isinstance(state, DistinctAggregate):
                 self._add_distinct(state, values)
                 continue
             state.update(values)
@@ -143,7 +144,7 @@ class HashAggregate:
                     sample = values[0] if type(values[0]) is tuple else (values[0],)
                     self._collected.add_bytes(len(values) * estimate_row_bytes(sample))
 
-    def _add_distinct(self, state: DistinctAggregate, values: list[Any]) -> None:
+    def _add_distinct(self, state: DistinctAggregate, values: list[Value]) -> None:
         unseen = [value for value in dict.fromkeys(values) if value not in state.seen]
         if not self._memory.is_full:
             state.update(unseen)
@@ -157,7 +158,7 @@ class HashAggregate:
         states = list(self._numbers)
         source = HashDistinct(self._execution, PacedScan(self._execution, postponed.batches()))
         while (rows := (yield from source.next())) is not None:
-            values: dict[int, list[Any]] = {}
+            values: dict[int, list[Value]] = {}
             for number, value in rows:
                 values.setdefault(number, []).append(value)
             for number, batch in values.items():
@@ -173,7 +174,7 @@ def _result_batches(groups: Groups, memory: Reservation) -> Iterator[Rows]:
     memory.release()
 
 
-def _all_rows(rows: Rows, _: Sequence[Any]) -> Rows:
+def _all_rows(rows: Rows, _: Sequence[Value]) -> Rows:
     return rows
 
 
@@ -182,7 +183,7 @@ def compile_aggregate_input(aggregate: plan.Aggregate, fields: Sequence[Field]) 
     return _all_rows if aggregate.argument is None else compile_non_null_values(aggregate.argument, fields)
 
 
-def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Any]:
+def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Accumulator]:
     """Return the function that creates an accumulator for `aggregate`."""
     return functions.accumulator_factory(
         aggregate.name, aggregate.distinct, aggregate.separator, aggregate.order, aggregate.accumulator

@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
 from math import inf
-from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.limits import (
@@ -21,6 +20,7 @@ from argosy.sql.base.limits import (
     SPAN_LOOKUP_COST,
 )
 from argosy.sql.base.memory import Reservation, estimate_batch_bytes, estimate_row_bytes
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
@@ -48,7 +48,7 @@ class JoinMatcher(CompiledJoin):
         super().__init__(node)
         self.right_repeats = not plan.reads_work_table(node.right)
 
-    def join_rows(self, rows: Rows, keys: Rows, rows_by_key: RowsByKey, params: Sequence[Any]) -> Iterator[Rows]:
+    def join_rows(self, rows: Rows, keys: Rows, rows_by_key: RowsByKey, params: Sequence[Value]) -> Iterator[Rows]:
         """Yield the joined rows for a batch of left rows.
 
         The output is produced lazily and in batches, because one left row may match every right row. A key that
@@ -77,7 +77,7 @@ class JoinMatcher(CompiledJoin):
                 output, examined = [], 0
         yield output
 
-    def _join_in_slices(self, row: tuple[Any, ...], matches: Rows, params: Sequence[Any]) -> Iterator[Rows]:
+    def _join_in_slices(self, row: Row, matches: Rows, params: Sequence[Value]) -> Iterator[Rows]:
         """Yield the joined rows for one left row with many candidates, so that each batch is bounded work."""
         condition, is_matched = self.condition, False
         for start in range(0, len(matches), BATCH_ROWS):
@@ -286,7 +286,7 @@ class KeyLookup:
         """The most rows on the other side of the join for which lookups are considered. A large table allows more."""
         return max(LOOKUP_ROWS, self._cheap_keys)
 
-    def is_selective(self, execution: ExecutionContext, keys: Iterable[tuple[Any, ...]]) -> Coro[bool]:
+    def is_selective(self, execution: ExecutionContext, keys: Iterable[Row]) -> Coro[bool]:
         """Return whether looking up the keys costs less than scanning the table.
 
         They must be few for the table's size and match at most KEYS_MAX rows, and none may far exceed its share.
@@ -310,7 +310,7 @@ class KeyLookup:
                 return len(prefixes) * (SPAN_LOOKUP_COST + sum(counts) / len(batch)) < self._table_rows
         return True
 
-    def scan(self, execution: ExecutionContext, keys: Iterable[tuple[Any, ...]]) -> Operator:
+    def scan(self, execution: ExecutionContext, keys: Iterable[Row]) -> Operator:
         """Return an operator that streams the rows of all keys, without holding them in memory."""
         prefixes, decoder = list(self._encode_keys(keys).values()), self._decoder
         source: Operator = MultiSpanScan(execution, prefixes, decoder.decode_entries)
@@ -318,7 +318,7 @@ class KeyLookup:
             source = BatchPointGet(execution, prefixes, decoder.decode_entries, reverse=False)
         return source if decoder.decode_rows is None else IndexLookup(execution, source, decoder, decoder.decode_rows)
 
-    def _encode_keys(self, keys: Iterable[tuple[Any, ...]]) -> dict[tuple[Any, ...], bytes]:
+    def _encode_keys(self, keys: Iterable[Row]) -> dict[Row, bytes]:
         """Map each key to the prefix of its rows or entries."""
         return {key: self._decoder.prefix + encode_tuple(key) for key in keys}
 
@@ -362,6 +362,7 @@ class KeyLookup:
 def build_join(node: plan.Join, left: OperatorFactory, right: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for a Join node, using the method that the optimizer chose."""
     matcher, lookup_scan = JoinMatcher(node), node.right if node.lookup else node.right_lookup
+    assert lookup_scan is None or isinstance(lookup_scan, plan.Scan), "only a scan can look up rows"
     columns = node.lookup_keys or len(node.right_keys)
     lookup_matcher = matcher if columns == len(node.right_keys) else JoinMatcher(_with_first_keys(node, columns))
     lookup = None if lookup_scan is None else KeyLookup(lookup_scan, columns)

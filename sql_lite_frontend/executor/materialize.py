@@ -9,10 +9,10 @@ sql_lite_frontend/optimizer/materialization.py decides which scans are cached.
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowIndex
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection, compile_scalar
@@ -34,7 +34,7 @@ class MaterializedRows:
         self._keys = keys
         self._memory = execution.workspace.reserve()
         self.overflow: RowIndex | None = None
-        self.rows_by_key: dict[tuple[Any, ...], Rows] = {}
+        self.rows_by_key: dict[Row, Rows] = {}
         self.exhausted = self.failed = False
 
     def read_batch(self) -> Coro[None]:
@@ -69,7 +69,7 @@ class MaterializeOperator:
     """An operator that emits the cached rows of one key, or runs `fallback` if the cache was abandoned."""
 
     def __init__(
-        self, execution: ExecutionContext, cache: MaterializedRows, key: tuple[Any, ...], fallback: OperatorFactory
+        self, execution: ExecutionContext, cache: MaterializedRows, key: Row, fallback: OperatorFactory
     ) -> None:
         self._execution = execution
         self._cache = cache
@@ -79,7 +79,7 @@ class MaterializeOperator:
         self._rows: Rows = []
         self._spilled: Iterator[Rows] | None = None
         self._emitted_count = 0  # cached rows already returned
-        self._emitted = Counter[tuple[Any, ...]]()
+        self._emitted = Counter[Row]()
         self.exhausted = None in key
 
     def next(self) -> Coro[Rows | None]:
@@ -133,7 +133,7 @@ def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback:
 
     def make(execution: ExecutionContext) -> Operator:
         cache = execution.materialized.get(id(node))
-        if cache is None:
+        if not isinstance(cache, MaterializedRows):
             own = replace(execution, materialized={})  # A reference cycle would keep the temporary file open.
             cache = execution.materialized[id(node)] = MaterializedRows(own, source(own), keys)
         return MaterializeOperator(execution, cache, tuple(value(execution.params) for value in values), fallback)
@@ -150,7 +150,8 @@ def build_adaptive_scan(node: plan.AdaptiveScan, probe: OperatorFactory, cached:
     """Return the operator factory for an AdaptiveScan node, which counts the probes of one execution."""
 
     def make(execution: ExecutionContext) -> Operator:
-        probes = execution.materialized[id(node)] = execution.materialized.get(id(node), 0) + 1
+        earlier = execution.materialized.get(id(node))
+        probes = execution.materialized[id(node)] = earlier + 1 if isinstance(earlier, int) else 1
         return probe(execution) if probes <= node.probes_max else cached(execution)
 
     return make

@@ -9,11 +9,13 @@ The functions of a node are generated once, when the plan is compiled, and are s
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.memory import Reservation
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection, compile_scalar
@@ -21,25 +23,31 @@ from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
 from argosy.txn.client.transaction import KvTransaction
 
+if TYPE_CHECKING:
+    from argosy.sql.executor.materialize import MaterializedRows
+
+T = TypeVar("T")
+
 
 @dataclass(slots=True)
 class ExecutionContext:
     """The state of one execution of a plan: its transaction, its parameters and its materialized scans.
 
+    For an adaptive scan, `materialized` holds the number of its probes.
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
     """
 
     transaction: KvTransaction
-    params: Sequence[Any]
-    materialized: dict[int, Any] = field(default_factory=dict)
+    params: Sequence[Value]
+    materialized: "dict[int, MaterializedRows | int]" = field(default_factory=dict)
     workspace: Workspace = field(default_factory=Workspace)
-    hash_tables: dict[int, Any] | None = None
+    hash_tables: dict[int, tuple[dict[Row, Rows], Reservation]] | None = None
 
-    def with_params(self, params: Sequence[Any]) -> "ExecutionContext":
+    def with_params(self, params: Sequence[Value]) -> "ExecutionContext":
         """Return the context for a part of the plan that runs with other parameters."""
         return replace(self, params=params, hash_tables=None)
 
-    def decode(self, decoder: Callable[[Any, Sequence[Any]], Rows], pairs: list[Any]) -> Coro[Rows]:
+    def decode(self, decoder: Callable[[list[T], Sequence[Value]], Rows], pairs: list[T]) -> Coro[Rows]:
         """Return the rows that a scan's decoder makes of stored pairs. Its condition can be expensive."""
         if self.workspace.clock is None:
             return decoder(pairs, self.params)
@@ -158,13 +166,13 @@ class LimitOperator:
 # -- operator factories ----------------------------------------------------------------------------------------------
 
 
-def compile_row_count(expression: Expression | None, clause: str) -> Callable[[Sequence[Any]], int | None]:
+def compile_row_count(expression: Expression | None, clause: str) -> Callable[[Sequence[Value]], int | None]:
     """Compile a LIMIT or OFFSET into a function of the parameters, which returns None if the clause is absent."""
     if expression is None:
         return lambda params: None
     function = compile_scalar(expression)
 
-    def number(params: Sequence[Any]) -> int | None:
+    def number(params: Sequence[Value]) -> int | None:
         value: int | None = function(params)
         if value is not None and value < 0:
             error = SqlError("22023", f"{clause} cannot be negative (got {value})")

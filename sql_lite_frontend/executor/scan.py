@@ -8,11 +8,11 @@ that the span implies, because the same transaction may have changed them after 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import count
-from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, PAGE_ROWS_MAX, SPANS_MAX
+from argosy.sql.base.rows import Value
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.spill.workspace import Workspace
@@ -31,6 +31,7 @@ from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, NULL, encode_tuple, encode_value, prefix_end
 from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key, widen_to_buckets
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
+from argosy.sql.storage.row_encoding import RowLayout
 from argosy.txn.client.reads.read_ahead import PAGES_AHEAD_MAX
 
 PAGE_BYTES = 2 << 20  # the memory of a full page of stored rows
@@ -72,13 +73,13 @@ class ScanDecoder:
         keys = [key for key, _ in pairs] if self._encoder is None else self._encoder.full_keys(pairs)
         return [pair for key, pair in zip(keys, pairs, strict=True) if key.startswith(prefix)]
 
-    def row_key(self, values: Sequence[Any]) -> bytes:
+    def row_key(self, values: Sequence[Value]) -> bytes:
         """Return the key of the row with these primary key values."""
         return self._row_prefix + encode_tuple(values)
 
 
 def _compile_entry_decoder(
-    layout: Any, positions: dict[int, int], fields: Sequence[Field], condition: Expression | None
+    layout: RowLayout, positions: dict[int, int], fields: Sequence[Field], condition: Expression | None
 ) -> RowDecoder:
     """Compile a decoder for index entries, translating table column positions to entry positions."""
     entry_fields = {
@@ -112,7 +113,7 @@ class SpanEvaluator:
         self._low = None if span.low is None else _compile_bound(span.low, False)
         self._high = None if span.high is None else _compile_bound(span.high, True)
 
-    def point_key(self, params: Sequence[Any]) -> bytes | None:
+    def point_key(self, params: Sequence[Value]) -> bytes | None:
         """Return the key of a point read, or None if no row can match because a value is NULL."""
         key = self._prefix
         for (function,) in self._equal:
@@ -122,7 +123,7 @@ class SpanEvaluator:
             key += ENCODERS[type(value)](value)
         return key if len(key) < BUCKET_KEY_LENGTH_MIN else stored_key(key)
 
-    def prefixes(self, params: Sequence[Any]) -> list[bytes]:
+    def prefixes(self, params: Sequence[Value]) -> list[bytes]:
         """Return the sorted key prefixes for all combinations of the equality values."""
         prefixes = {self._prefix}
         for functions, lists, nulls in zip(self._equal, self._lists, self._nulls, strict=True):
@@ -131,7 +132,7 @@ class SpanEvaluator:
             prefixes = {key + value for key in prefixes for value in (*map(encode_value, values), *nulls)}
         return sorted(prefixes)
 
-    def bounds(self, params: Sequence[Any]) -> list[tuple[bytes, bytes]]:
+    def bounds(self, params: Sequence[Value]) -> list[tuple[bytes, bytes]]:
         """Return the start and end key of each span to read. A range condition excludes NULL."""
         low = (b"" if self._high is None else prefix_end(NULL)) if self._low is None else self._low(params)
         high = MAX_BYTE if self._high is None or low is None else self._high(params)
@@ -155,11 +156,11 @@ class SpanEvaluator:
         return fitted
 
 
-def _compile_bound(bound: plan.Bound, is_high: bool) -> Callable[[Sequence[Any]], bytes | None]:
+def _compile_bound(bound: plan.Bound, is_high: bool) -> Callable[[Sequence[Value]], bytes | None]:
     """Compile a bound into a function that returns its part of the key, or None if its value is NULL."""
     first, further = compile_scalar(bound.value), [compile_scalar(each) for each in bound.further]
 
-    def encode(params: Sequence[Any]) -> bytes | None:
+    def encode(params: Sequence[Value]) -> bytes | None:
         if (value := first(params)) is None:
             return None
         key = encode_value(value)
@@ -243,7 +244,7 @@ class PointPlan:
         """Return a copy that also applies a filter or projection function to the row."""
         return PointPlan(self.span, self._decode, (*self._transforms, function))
 
-    def decode_row(self, key: bytes, value: bytes | None, params: Sequence[Any]) -> Rows:
+    def decode_row(self, key: bytes, value: bytes | None, params: Sequence[Value]) -> Rows:
         """Decode a stored value and apply the transforms. Returns zero rows or one."""
         if value is None:
             return []
@@ -406,14 +407,14 @@ def build_values(node: plan.Values) -> OperatorFactory:
     return lambda execution: InMemoryScan(rows(execution.params) for rows in lists)
 
 
-def _compile_by_column(rows: Sequence[Sequence[Any]]) -> Callable[[Sequence[Any]], Rows]:
+def _compile_by_column(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequence[Value]], Rows]:
     """Compile rows like `compile_values`, but generate no code for a column of only constants and parameters."""
     columns = list(zip(*rows, strict=True))
     is_bare = [set(map(type, each)) <= {Constant, Parameter} for each in columns]
     others = [each for each, bare in zip(columns, is_bare, strict=True) if not bare]
     compute = compile_values(list(zip(*others, strict=True)))
 
-    def evaluate(params: Sequence[Any]) -> Rows:
+    def evaluate(params: Sequence[Value]) -> Rows:
         computed = zip(*compute(params), strict=True)
         values = (
             [each.value if type(each) is Constant else params[each.position] for each in cells]

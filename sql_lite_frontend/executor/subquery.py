@@ -8,13 +8,14 @@ used, because a CASE may never use it.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import ELEMENTS_MAX, Array, accumulate
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.memory import estimate_row_bytes
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
@@ -22,24 +23,26 @@ from argosy.sql.expression.compiler import BatchFunction, InSet, Rows, compile_p
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
 
+if TYPE_CHECKING:
+    from argosy.sql.executor.write import WriteExecutor
+
 DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
 # Equal values of these types can differ in a way that a subquery sees: 1.0 and 1.00, or '1 day' and '24 hours'.
 INEXACT_TYPES = (Type.NUMERIC, Type.EXACT_REAL, Type.REAL, Type.INTERVAL, Type.ANY)
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
-CorrelationKey = tuple[Any, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class CompiledInitPlan:
     """An uncorrelated subquery that runs before its statement. Its result becomes the parameter at `position`.
 
-    For a write inside WITH, `writer` is the `WriteExecutor` that consumes the rows.
+    For a write inside WITH, `writer` consumes the rows.
     """
 
     kind: str
     position: int
     factory: OperatorFactory
-    writer: Any = None
+    writer: "WriteExecutor | None" = None
 
 
 def run_init_plans(
@@ -53,7 +56,7 @@ def run_init_plans(
     return extended
 
 
-def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Any]:
+def evaluate_subquery(kind: str, source: Operator, execution: ExecutionContext) -> Coro[Value]:
     """Evaluate a subquery to a scalar, an array, a boolean for EXISTS, a summary for IN or ANY, or a deferred error."""
     if kind == "rows":  # A work table holds them all.
         spool = execution.spool()
@@ -100,7 +103,7 @@ def _collect_rows(source: Operator, execution: ExecutionContext) -> Coro[tuple[R
 
 
 def _find_extremes(source: Operator) -> Coro[Extremes]:
-    extremes, has_null = list[Any](), False
+    extremes, has_null = list[Value](), False
     while (rows := (yield from source.next())) is not None:
         values = [value for (value,) in rows if value is not None]
         has_null = has_null or len(values) < len(rows)
@@ -124,7 +127,7 @@ class ApplyOperator:
         node: plan.Apply,
         keys: BatchFunction,
         query: OperatorFactory,
-        cache_key: Callable[[CorrelationKey], CorrelationKey] | None,
+        cache_key: Callable[[Row], Row] | None,
     ) -> None:
         self._execution = execution
         self._source = source
@@ -132,7 +135,7 @@ class ApplyOperator:
         self._keys = keys
         self._query = query
         self._cache_key = cache_key
-        self._results: dict[CorrelationKey, Any] = {}
+        self._results: dict[Row, Value] = {}
         self._memory = execution.workspace.reserve()
         self._pending: Rows = []
         self.exhausted = False
@@ -159,7 +162,7 @@ class ApplyOperator:
         self.exhausted = self._source.exhausted and not self._pending
         return output
 
-    def _evaluate(self, key: CorrelationKey) -> Coro[Any]:
+    def _evaluate(self, key: Row) -> Coro[Value]:
         params = list(self._execution.params)
         for position, value in zip(self._positions, key, strict=True):
             params[position] = value
@@ -167,14 +170,14 @@ class ApplyOperator:
         return evaluate_subquery(self._kind, self._query(execution), execution)
 
 
-def _estimate_result_bytes(key: CorrelationKey, result: Any) -> int:
+def _estimate_result_bytes(key: Row, result: Value) -> int:
     values = (
         result.values if isinstance(result, InSet) else result.complete if isinstance(result, InRows) else (result,)
     )
     return estimate_row_bytes(key) + len(values) * estimate_row_bytes((next(iter(values), None),))
 
 
-def _exact_key(values: CorrelationKey) -> CorrelationKey:
+def _exact_key(values: Row) -> Row:
     return tuple(map(_exact_value, values))
 
 

@@ -10,16 +10,18 @@ Conditions use the last two, which avoids three-valued logic at run time.
 import ast
 from collections.abc import Callable, Mapping, Sequence
 from operator import itemgetter
-from typing import Any
+from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Rows as Rows
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.expression.value_lists import InSet as InSet
 from argosy.sql.expression.value_lists import as_value_list
 
-Rows = list[tuple[Any, ...]]
-ParamRows = Sequence[tuple[Any, ...]]  # one tuple of parameters per execution
-BatchFunction = Callable[[Rows, Sequence[Any]], Any]
+T = TypeVar("T")
+ParamRows = Sequence[Row]  # one tuple of parameters per execution
+BatchFunction = Callable[[Rows, Sequence[Value]], Value]
 
 COMPARISON_OPS = {"=": ast.Eq, "<>": ast.NotEq, "<": ast.Lt, "<=": ast.LtE, ">": ast.Gt, ">=": ast.GtE}
 LITERAL_TYPES = (int, float, str, bytes, bool, type(None))
@@ -57,22 +59,22 @@ def _or(parts: list[ast.expr]) -> ast.expr:
     return parts[0] if len(parts) == 1 else ast.BoolOp(ast.Or(), parts)
 
 
-def unwrap_subquery_result(result: Any) -> Any:
+def unwrap_subquery_result(result: T | SqlError) -> T:
     """Return a subquery's result, or raise it if it is a deferred error."""
     if isinstance(result, SqlError):
         raise result
     return result
 
 
-def in_subquery(value: Any, result: InSet | SqlError) -> bool | None:
+def in_subquery(value: Value, result: InSet | SqlError) -> bool | None:
     """Evaluate `value IN (SELECT …)`. Returns None if a NULL makes the result unknown."""
-    in_set: InSet = unwrap_subquery_result(result)
+    in_set = unwrap_subquery_result(result)
     if value is not None and value in in_set.values:
         return True
     return None if in_set.has_null or (value is None and in_set.values) else False
 
 
-SUBQUERY_FUNCTIONS: dict[str, Callable[..., Any]] = {"answer": unwrap_subquery_result, "among": in_subquery}
+SUBQUERY_FUNCTIONS: dict[str, Callable[..., Value]] = {"answer": unwrap_subquery_result, "among": in_subquery}
 
 
 class CodeGenerator:
@@ -83,9 +85,9 @@ class CodeGenerator:
         self._count = 0
         self._let_names: dict[Expression, str] = {}  # by slot
         self._prologue: list[ast.stmt] = []  # statements that run once, before the rows
-        self.namespace: dict[str, Any] = {"__builtins__": {}}
+        self.namespace: dict[str, object] = {"__builtins__": {}}
 
-    def add_global(self, value: Any) -> str:
+    def add_global(self, value: object) -> str:
         """Add an object to the function's namespace and return its name."""
         self._count += 1
         name = f"k{self._count}"
@@ -266,7 +268,7 @@ class CodeGenerator:
 
     # -- functions -------------------------------------------------------------------------------------------------
 
-    def compile_function(self, arguments: Sequence[str], body: list[ast.stmt]) -> Callable[..., Any]:
+    def compile_function(self, arguments: Sequence[str], body: list[ast.stmt]) -> Callable[..., Value]:
         """Compile `body` into a function with the given argument names."""
         definition = ast.FunctionDef(
             name="run",
@@ -276,7 +278,8 @@ class CodeGenerator:
         )
         module = ast.fix_missing_locations(ast.Module([definition], []))
         exec(compile(module, GENERATED_FILE, "exec"), self.namespace)
-        function: Callable[..., Any] = self.namespace["run"]
+        function = self.namespace["run"]
+        assert callable(function), "the module defines the function"
         return function
 
 
@@ -285,7 +288,9 @@ def row_codegen(fields: Sequence[Field]) -> CodeGenerator:
     return CodeGenerator({field: subscript(load(ROW_VAR), position) for position, field in enumerate(fields)})
 
 
-def _compile_comprehension(codegen: CodeGenerator, element: ast.expr, condition: ast.expr | None) -> Callable[..., Any]:
+def _compile_comprehension(
+    codegen: CodeGenerator, element: ast.expr, condition: ast.expr | None
+) -> Callable[..., Value]:
     generator = ast.comprehension(
         ast.Name(ROW_VAR, ast.Store()), load(ROWS_VAR), [] if condition is None else [condition], 0
     )
@@ -321,14 +326,14 @@ def compile_bulk_row(expressions: Sequence[Expression]) -> Callable[[ParamRows],
     return codegen.compile_function((ROWS_VAR,), [ast.Return(ast.ListComp(row_code, [each]))])
 
 
-def compile_values(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequence[Any]], Rows]:
+def compile_values(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequence[Value]], Rows]:
     """Compile a function of the parameters that evaluates rows of field-free expressions."""
     codegen = row_codegen(())
     row_codes: list[ast.expr] = [ast.Tuple([codegen.value(each) for each in row], ast.Load()) for row in rows]
     return codegen.compile_function((PARAMS_VAR,), [ast.Return(ast.List(row_codes, ast.Load()))])
 
 
-def compile_scalar(expression: Expression) -> Callable[[Sequence[Any]], Any]:
+def compile_scalar(expression: Expression) -> Callable[[Sequence[Value]], Value]:
     """Compile a function of the parameters that evaluates one field-free expression."""
     if isinstance(expression, Parameter):
         return itemgetter(expression.position)

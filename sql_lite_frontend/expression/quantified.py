@@ -2,25 +2,24 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any
 
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.compiler import unwrap_subquery_result
-
-Row = tuple[Any, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Extremes:
     """The least and the greatest non-NULL value of a subquery, or None if it has none, and whether it has a NULL."""
 
-    least: Any
-    greatest: Any
+    least: Value
+    greatest: Value
     has_null: bool
 
 
-def compare_any(value: Any, operator: str, result: Any) -> bool | None:
+def compare_any(value: Value, operator: str, result: Extremes | SqlError) -> bool | None:
     """Evaluate `value operator ANY (SELECT …)` for an operator other than `=`."""
-    extremes: Extremes = unwrap_subquery_result(result)
+    extremes = unwrap_subquery_result(result)
     least, greatest = extremes.least, extremes.greatest
     if least is None:
         return None if extremes.has_null else False
@@ -43,9 +42,9 @@ class InRows:
     partial: Collection[Row]
 
 
-def row_in_subquery(result: Any, *row: Any) -> bool | None:
+def row_in_subquery(result: InRows | SqlError, *row: Value) -> bool | None:
     """Evaluate `(a, b) IN (SELECT …)`. Returns None if only NULLs keep the row from matching or from differing."""
-    rows: InRows = unwrap_subquery_result(result)
+    rows = unwrap_subquery_result(result)
     has_null = None in row
     if not has_null and row in rows.complete:
         return True

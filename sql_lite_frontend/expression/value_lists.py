@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import Any
 
+from argosy.sql.base.rows import Value
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, is_volatile
 
 LIST_VALUES_MIN = 32  # A shorter OR is as fast as a set that must be built first.
@@ -14,7 +14,7 @@ KEPT_VALUES_MIN = 1_000  # The set of this many parameters is kept from one batc
 class InSet:
     """The values of an IN subquery or list that are not NULL, and whether there is also a NULL."""
 
-    values: Collection[Any]
+    values: Collection[Value]
     has_null: bool
 
 
@@ -24,10 +24,10 @@ class ValueList:
 
     tested: Expression
     positions: list[int]
-    constants: list[Any]
-    _latest: tuple[Sequence[Any], InSet] | None = None
+    constants: list[Value]
+    _latest: tuple[Sequence[Value], InSet] | None = None
 
-    def to_set(self, params: Sequence[Any]) -> InSet:
+    def to_set(self, params: Sequence[Value]) -> InSet:
         """Return the values of the list for one execution."""
         latest = self._latest  # Several threads may run the plan.
         if latest is not None and latest[0] is params:

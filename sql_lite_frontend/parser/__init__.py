@@ -15,5 +15,6 @@ utility/        the parsers of those statements
 schema/         ALTER, DROP, TRUNCATE, SHOW, indexes, views and comments
 postgres/       the parser of PostgreSQL's dialect, which produces the same AST
 ast.py          the AST classes
+statement.py    the union of all statements
 parameters.py   matching of supplied values to `?` and `:name` parameters
 """

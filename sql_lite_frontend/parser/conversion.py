@@ -2,7 +2,6 @@
 
 from importlib.machinery import ExtensionFileLoader
 from importlib.util import find_spec
-from typing import Any
 
 from argosy.sql.base.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.limits import NAME_BYTES_MAX
@@ -10,6 +9,7 @@ from argosy.sql.parser import ast
 
 try:
     from sqlglot import exp as exp  # also imported from here by the other parser modules
+    from sqlglot.tokenizer_core import Token as Token
 except ImportError as error:
     raise ImportError("SQL needs the `sql` extra: run pip install '.[sql]' in a clone of Argosy") from error
 
@@ -26,13 +26,13 @@ def require_interpreted_sqlglot() -> None:
         )
 
 
-def location_of(parsed: Any) -> int:
+def location_of(parsed: exp.Expr) -> int:
     """Return the offset of the first token in a sqlglot node, or -1 if unknown."""
     starts = [each.meta["start"] for each in parsed.walk() if "start" in each.meta]
     return min(starts, default=-1)
 
 
-def unsupported(parsed: Any, feature: str) -> SqlError:
+def unsupported(parsed: exp.Expr, feature: str) -> SqlError:
     """Return the 0A000 error for an unsupported feature, with a hint if there is an alternative."""
     return SqlError(
         "0A000",
@@ -42,12 +42,12 @@ def unsupported(parsed: Any, feature: str) -> SqlError:
     )
 
 
-def node_name(parsed: Any) -> str:
+def node_name(parsed: exp.Expr) -> str:
     """Return the upper-case class name of a sqlglot node."""
     return type(parsed).__name__.upper()
 
 
-def check_args(parsed: Any, context: str, *allowed: str) -> None:
+def check_args(parsed: exp.Expr, context: str, *allowed: str) -> None:
     """Raise 0A000 if the node has an argument that is not in `allowed`, so that no syntax is silently ignored."""
     for name, value in parsed.args.items():
         if value and name not in allowed and name not in IGNORED_ARGS:
@@ -56,7 +56,7 @@ def check_args(parsed: Any, context: str, *allowed: str) -> None:
             raise unsupported(culprit, f"{word.upper()} in {context}")
 
 
-def parse_identifier(parsed: Any) -> str:
+def parse_identifier(parsed: exp.Expr | None) -> str:
     """Return an identifier, folded to lower case unless it is quoted."""
     if parsed is None:
         raise SqlError("42601", "expected a name")
@@ -68,7 +68,7 @@ def parse_identifier(parsed: Any) -> str:
     return name
 
 
-def check_schema(parsed: Any) -> None:
+def check_schema(parsed: exp.Expr | None) -> None:
     """Raise 0A000 unless the qualifier of a name is absent or names the only schema."""
     if parsed is not None and (name := parse_identifier(parsed)) not in SCHEMA_NAMES:
         raise SqlError(
@@ -76,7 +76,7 @@ def check_schema(parsed: Any) -> None:
         )
 
 
-def parse_table_name(parsed: Any) -> ast.TableName:
+def parse_table_name(parsed: exp.Expr) -> ast.TableName:
     """Convert a table reference with an optional alias."""
     if not isinstance(parsed, exp.Table):
         raise unsupported(parsed, f"{node_name(parsed)} instead of a table's name")

@@ -2,20 +2,20 @@
 
 from collections.abc import Iterator, Sequence
 from copy import copy
-from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
+from argosy.sql.parser.conversion import Token
 from argosy.sql.parser.ddl import StoredExpressionParser
 from argosy.sql.parser.expression import check_args, exp, location_of, parse_identifier, parse_table_name, unsupported
 from argosy.sql.parser.query.lowering import subquery_columns
 from argosy.sql.parser.select import QueryParser
 
-Assignment = tuple[ast.Column, Any]
+Assignment = tuple[ast.Column, ast.Expression]
 
 
-def standard_insert(tokens: list[Any], words: tuple[str, ...]) -> tuple[list[Any], str]:
+def standard_insert(tokens: list[Token], words: tuple[str, ...]) -> tuple[list[Token], str]:
     """Rewrite the parts of an INSERT that sqlglot does not know. `words` holds the upper-case text of the tokens.
 
     REPLACE INTO becomes INSERT OR REPLACE INTO. An OVERRIDING clause is removed, and its `system` or `user` returned.
@@ -36,7 +36,7 @@ def standard_insert(tokens: list[Any], words: tuple[str, ...]) -> tuple[list[Any
     return tokens, overriding
 
 
-def parse_insert(query_parser: QueryParser, parsed: Any) -> ast.Insert:
+def parse_insert(query_parser: QueryParser, parsed: exp.Expr) -> ast.Insert:
     """Convert an INSERT."""
     check_args(parsed, "INSERT", "this", "expression", "default", "conflict", "returning", "alternative")
     alternative = _alternative(parsed)
@@ -50,7 +50,7 @@ def parse_insert(query_parser: QueryParser, parsed: Any) -> ast.Insert:
         alias.set("columns", None)
     columns: tuple[ast.Column, ...] | None = _column_list(column_names)
     values, query = parsed.expression, None
-    rows: tuple[tuple[Any, ...], ...] = ()
+    rows: tuple[tuple[ast.Expression, ...], ...] = ()
     if parsed.args.get("default"):
         if columns:
             raise SqlError("42601", "DEFAULT VALUES cannot have a column list", columns[0].location)
@@ -69,7 +69,7 @@ def parse_insert(query_parser: QueryParser, parsed: Any) -> ast.Insert:
     return ast.Insert(parse_table_name(target), columns, rows, query, on_conflict, returning, alternative, overriding)
 
 
-def _alternative(parsed: Any) -> str:
+def _alternative(parsed: exp.Expr) -> str:
     """Return `replace` or `ignore` for SQLite's INSERT OR, or an empty string for the default, which is ABORT."""
     word = (parsed.args.get("alternative") or "ABORT").upper()
     if word in ("FAIL", "ROLLBACK"):
@@ -79,20 +79,21 @@ def _alternative(parsed: Any) -> str:
     return "" if word == "ABORT" else word.lower()
 
 
-def _value(query_parser: QueryParser, parsed: Any) -> Any:
+def _value(query_parser: QueryParser, parsed: exp.Expr) -> ast.Expression:
     """Convert an expression or DEFAULT, which sqlglot reads as a keyword in VALUES and as a column elsewhere."""
-    kind = type(parsed)
-    is_word = kind is exp.Var or (kind is exp.Column and not parsed.table and not parsed.this.args.get("quoted"))
+    is_word = type(parsed) is exp.Var or (
+        type(parsed) is exp.Column and not parsed.table and not parsed.this.args.get("quoted")
+    )
     if is_word and parsed.name.upper() == "DEFAULT":
         return ast.Default(location_of(parsed))
     return query_parser.expressions.parse(parsed)
 
 
-def _column_list(parsed: Any) -> tuple[ast.Column, ...]:
+def _column_list(parsed: Sequence[exp.Expr]) -> tuple[ast.Column, ...]:
     return tuple(ast.Column("", parse_identifier(each), location_of(each)) for each in parsed)
 
 
-def _on_conflict(query_parser: QueryParser, parsed: Any) -> ast.OnConflict:
+def _on_conflict(query_parser: QueryParser, parsed: exp.Expr) -> ast.OnConflict:
     keys = (each.this if isinstance(each, exp.Ordered) else each for each in parsed.args.get("conflict_keys") or ())
     key_parser = StoredExpressionParser("a conflict target")
     target = tuple(map(key_parser.parse, keys))
@@ -112,7 +113,7 @@ def _on_conflict(query_parser: QueryParser, parsed: Any) -> ast.OnConflict:
     return ast.OnConflict(target, assignments, where, location, constraint, predicate)
 
 
-def _assignments(query_parser: QueryParser, parsed: Any) -> tuple[Assignment, ...]:
+def _assignments(query_parser: QueryParser, parsed: Sequence[exp.Expr]) -> tuple[Assignment, ...]:
     """Convert the assignments of a SET clause."""
     assignments: list[Assignment] = []
     for each in parsed:
@@ -127,19 +128,21 @@ def _assignments(query_parser: QueryParser, parsed: Any) -> tuple[Assignment, ..
     return tuple(assignments)
 
 
-def _target(query_parser: QueryParser, parsed: Any) -> ast.Column:
+def _target(query_parser: QueryParser, parsed: exp.Expr) -> ast.Column:
     column = query_parser.expressions.parse(parsed) if isinstance(parsed, exp.Column) else None
     if not isinstance(column, ast.Column):
         raise SqlError("42601", "expected column = value in SET", location_of(parsed))
     return column
 
 
-def _row_assignment(query_parser: QueryParser, parsed: Any) -> Iterator[Assignment]:
+def _row_assignment(query_parser: QueryParser, parsed: exp.Expr) -> Iterator[Assignment]:
     """Convert `(a, b) = (x, y)` or `(a, b) = (SELECT …)` to one assignment per column."""
     columns, row = [_target(query_parser, each) for each in _row_items(parsed.this)], parsed.expression
     location = location_of(parsed)
     if isinstance(row, exp.Subquery):
-        values: Sequence[Any] = subquery_columns(query_parser.parse(row), len(columns), location, Dialect.ARGOSY)
+        values: Sequence[ast.Expression] = subquery_columns(
+            query_parser.parse(row), len(columns), location, Dialect.ARGOSY
+        )
     else:
         values = [_value(query_parser, each) for each in _row_items(row)]
     if len(values) != len(columns):
@@ -147,12 +150,12 @@ def _row_assignment(query_parser: QueryParser, parsed: Any) -> Iterator[Assignme
     return zip(columns, values, strict=True)
 
 
-def _row_items(parsed: Any) -> list[Any]:
+def _row_items(parsed: exp.Expr) -> list[exp.Expr]:
     is_row_call = isinstance(parsed, exp.Anonymous) and parsed.name.upper() == "ROW"
     return list(parsed.expressions) if isinstance(parsed, exp.Tuple) or is_row_call else [parsed.unnest()]
 
 
-def _returning(query_parser: QueryParser, parsed: Any) -> tuple[ast.SelectItem, ...]:
+def _returning(query_parser: QueryParser, parsed: exp.Expr) -> tuple[ast.SelectItem, ...]:
     clause = parsed.args.get("returning")
     if clause is None:
         return ()
@@ -160,11 +163,11 @@ def _returning(query_parser: QueryParser, parsed: Any) -> tuple[ast.SelectItem, 
     return query_parser.parse_select_list(clause.expressions)
 
 
-def _other_tables(query_parser: QueryParser, items: list[Any]) -> ast.Select | None:
+def _other_tables(query_parser: QueryParser, items: list[exp.Expr]) -> ast.Select | None:
     """Convert the tables of UPDATE ... FROM or DELETE ... USING to a query, of which only the FROM clause matters."""
     if not items:
         return None
-    joins: list[Any] = []
+    joins: list[exp.Expr] = []
     for position, item in enumerate(items):
         own_joins = item.args.pop("joins", None) or []
         joins += [exp.Join(this=item), *own_joins] if position else own_joins
@@ -174,7 +177,7 @@ def _other_tables(query_parser: QueryParser, items: list[Any]) -> ast.Select | N
     return query
 
 
-def parse_update(query_parser: QueryParser, parsed: Any) -> ast.Update:
+def parse_update(query_parser: QueryParser, parsed: exp.Expr) -> ast.Update:
     """Convert an UPDATE."""
     check_args(parsed, "UPDATE", "this", "expressions", "from_", "where", "returning")
     assignments = _assignments(query_parser, parsed.expressions)
@@ -183,7 +186,7 @@ def parse_update(query_parser: QueryParser, parsed: Any) -> ast.Update:
     return ast.Update(parse_table_name(parsed.this), assignments, where, _returning(query_parser, parsed), others)
 
 
-def parse_delete(query_parser: QueryParser, parsed: Any) -> ast.Delete:
+def parse_delete(query_parser: QueryParser, parsed: exp.Expr) -> ast.Delete:
     """Convert a DELETE."""
     check_args(parsed, "DELETE", "this", "using", "where", "returning")
     others = _other_tables(query_parser, parsed.args.get("using") or [])

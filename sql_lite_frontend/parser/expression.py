@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from dataclasses import replace
 from decimal import Decimal, InvalidOperation
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, PARAMETERS_MAX
@@ -26,6 +25,7 @@ from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
 from argosy.sql.parser.query.lowering import filtered
 
 __all__ = [
+    "COMPARISONS",
     "ExpressionParser",
     "check_args",
     "exp",
@@ -36,7 +36,7 @@ __all__ = [
     "unsupported",
 ]
 
-COMPARISONS = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
+COMPARISONS: dict[type, str] = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
 ARITHMETIC = {exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.DPipe: "||"}
 BITWISE = {
     exp.BitwiseAnd: "&",
@@ -55,16 +55,16 @@ class ExpressionParser(ExpressionBudget):
     seen so far. `parse_query` converts subqueries.
     """
 
-    def __init__(self, parse_query: Callable[[Any], ast.Query]) -> None:
+    def __init__(self, parse_query: Callable[[exp.Expr], ast.Query]) -> None:
         super().__init__()
         self._parse_query = parse_query
         self.parameters: list[ast.Parameter] = []
 
-    def parse_optional(self, parsed: Any | None) -> Any | None:
+    def parse_optional(self, parsed: exp.Expr | None) -> ast.Expression | None:
         """Convert the condition of an optional WHERE or HAVING clause."""
         return None if parsed is None else self.parse(parsed.this)
 
-    def parse(self, parsed: Any) -> Any:
+    def parse(self, parsed: exp.Expr) -> ast.Expression:
         """Convert one expression. Raises 54001 if it is too deep or the statement has too many expressions."""
         self._depth += 1
         self._max_depth = max(self._max_depth, self._depth)
@@ -76,7 +76,7 @@ class ExpressionParser(ExpressionBudget):
         finally:
             self._depth -= 1
 
-    def _parse_repeated(self, parsed: Any, times: int) -> Any:
+    def _parse_repeated(self, parsed: exp.Expr, times: int) -> ast.Expression:
         """Convert an expression that appears `times` times in the AST, and count every copy.
 
         This bounds nested BETWEENs, whose size doubles with each level.
@@ -86,7 +86,7 @@ class ExpressionParser(ExpressionBudget):
         self._count_nodes((self._node_count - before) * (times - 1))
         return expression
 
-    def _parse_node(self, parsed: Any) -> Any:
+    def _parse_node(self, parsed: exp.Expr) -> ast.Expression:
         kind = type(parsed)
         if kind in (exp.EQ, exp.NEQ) and (elements := calls.array_elements(parsed)) is not None:
             test = ast.Call("in", tuple(map(self.parse, (parsed.this, *elements))), location_of(parsed))
@@ -106,7 +106,7 @@ class ExpressionParser(ExpressionBudget):
             raise unsupported(parsed, kind.__name__.upper())
         return method(self, parsed)
 
-    def _boolean_chain(self, parsed: Any) -> ast.Call:
+    def _boolean_chain(self, parsed: exp.Expr) -> ast.Call:
         """Flatten sqlglot's nested tree for `a AND b AND c` into one call."""
         kind, parts = type(parsed), []
         node = parsed
@@ -117,7 +117,7 @@ class ExpressionParser(ExpressionBudget):
         operands = tuple(self.parse(each) for each in reversed(parts))
         return ast.Call("and" if kind is exp.And else "or", operands, -1)
 
-    def _literal(self, parsed: Any) -> ast.Constant:
+    def _literal(self, parsed: exp.Expr) -> ast.Constant:
         text, location = str(parsed.this), location_of(parsed)
         if parsed.is_string:
             return ast.Constant(text, Type.TEXT, location)
@@ -134,7 +134,7 @@ class ExpressionParser(ExpressionBudget):
         except (InvalidOperation, ValueError):
             raise SqlError("42601", f"{text[:40]!r} is not a valid number", location) from None
 
-    def _hex(self, parsed: Any) -> ast.Constant:
+    def _hex(self, parsed: exp.Expr) -> ast.Constant:
         try:
             return ast.Constant(bytes.fromhex(str(parsed.this)), Type.BLOB, location_of(parsed))
         except ValueError:
@@ -142,13 +142,13 @@ class ExpressionParser(ExpressionBudget):
                 "42601", "a BLOB literal x'…' must contain pairs of hexadecimal digits", location_of(parsed)
             ) from None
 
-    def _boolean(self, parsed: Any) -> ast.Constant:
+    def _boolean(self, parsed: exp.Expr) -> ast.Constant:
         return ast.Constant(bool(parsed.this), Type.BOOLEAN, location_of(parsed))
 
-    def _null(self, parsed: Any) -> ast.Constant:
+    def _null(self, parsed: exp.Expr) -> ast.Constant:
         return ast.Constant(None, Type.NULL, location_of(parsed))
 
-    def _column(self, parsed: Any) -> Any:
+    def _column(self, parsed: exp.Expr) -> ast.Expression:
         check_args(parsed, "a column name", "this", "table", "db")
         check_schema(parsed.args.get("db"))
         table = parsed.args.get("table")
@@ -158,11 +158,11 @@ class ExpressionParser(ExpressionBudget):
             return ast.Star(name, location_of(parsed))
         return ast.Column(name, parse_identifier(parsed.this), location_of(parsed))
 
-    def _star(self, parsed: Any) -> ast.Star:
+    def _star(self, parsed: exp.Expr) -> ast.Star:
         check_args(parsed, "*")
         return ast.Star("", location_of(parsed))
 
-    def _parameter(self, parsed: Any) -> ast.Parameter:
+    def _parameter(self, parsed: exp.Expr) -> ast.Parameter:
         name, parameters = parsed.args.get("this"), self.parameters
         if parameters and (name is None) is isinstance(parameters[0].name, str):
             raise SqlError("42601", "cannot mix ? and :name parameters in one statement", location_of(parsed))
@@ -171,13 +171,13 @@ class ExpressionParser(ExpressionBudget):
         parameters.append(ast.Parameter(len(parameters) if name is None else str(name), location_of(parsed)))
         return parameters[-1]
 
-    def _not(self, parsed: Any) -> ast.Call:
+    def _not(self, parsed: exp.Expr) -> ast.Call:
         return ast.Call("not", (self.parse(parsed.this),), location_of(parsed))
 
-    def _invert(self, parsed: Any) -> ast.Call:
+    def _invert(self, parsed: exp.Expr) -> ast.Call:
         return ast.Call("~", (self.parse(parsed.this),), location_of(parsed))
 
-    def _neg(self, parsed: Any) -> Any:
+    def _neg(self, parsed: exp.Expr) -> ast.Expression:
         inner = self.parse(parsed.this)
         if isinstance(inner, ast.Constant) and inner.type is Type.EXACT_REAL:
             return replace(inner, value=inner.value.copy_negate())  # Unary minus would round to 28 digits.
@@ -187,7 +187,7 @@ class ExpressionParser(ExpressionBudget):
             return ast.Constant(INTEGER_MIN, Type.INTEGER, inner.location)
         return ast.Call("neg", (inner,), location_of(parsed))
 
-    def _is(self, parsed: Any) -> ast.Call:
+    def _is(self, parsed: exp.Expr) -> ast.Call:
         other = parsed.expression
         names = {exp.Null: "is_null", exp.Boolean: "is_true" if other.this else "is_false"}
         if type(other) not in names:  # In SQLite, `a IS b` is `a IS NOT DISTINCT FROM b`.
@@ -195,18 +195,18 @@ class ExpressionParser(ExpressionBudget):
             return ast.Call("not", (call,), call.location)
         return ast.Call(names[type(other)], (self.parse(parsed.this),), location_of(parsed))
 
-    def _distinct_from(self, parsed: Any) -> ast.Call:
+    def _distinct_from(self, parsed: exp.Expr) -> ast.Call:
         call = ast.Call("distinct_from", (self.parse(parsed.this), self.parse(parsed.expression)), location_of(parsed))
         return ast.Call("not", (call,), call.location) if isinstance(parsed, exp.NullSafeEQ) else call
 
-    def _scalar_subquery(self, parsed: Any) -> ast.Subquery:
+    def _scalar_subquery(self, parsed: exp.Expr) -> ast.Subquery:
         return ast.Subquery("scalar", self._parse_query(parsed), None, location_of(parsed))
 
-    def _exists(self, parsed: Any) -> ast.Subquery:
+    def _exists(self, parsed: exp.Expr) -> ast.Subquery:
         check_args(parsed, "EXISTS", "this")
         return ast.Subquery("exists", self._parse_query(parsed.this), None, location_of(parsed))
 
-    def _in(self, parsed: Any) -> ast.Call | ast.Subquery:
+    def _in(self, parsed: exp.Expr) -> ast.Call | ast.Subquery:
         check_args(parsed, "IN", "this", "expressions", "query")
         query = parsed.args.get("query")
         if len(parsed.expressions) == 1 and isinstance(parsed.expressions[0], exp.Query | exp.Values):
@@ -217,29 +217,29 @@ class ExpressionParser(ExpressionBudget):
         items = tuple(self.parse(each) for each in (parsed.this, *parsed.expressions))
         return ast.Call("in", items, location_of(parsed))
 
-    def _between(self, parsed: Any) -> ast.Call:
+    def _between(self, parsed: exp.Expr) -> ast.Call:
         check_args(parsed, "BETWEEN", "this", "low", "high")
         operand = self._parse_repeated(parsed.this, 2)
         low = ast.Call(">=", (operand, self.parse(parsed.args["low"])), location_of(parsed))
         high = ast.Call("<=", (operand, self.parse(parsed.args["high"])), location_of(parsed))
         return ast.Call("and", (low, high), location_of(parsed))
 
-    def _like(self, parsed: Any, *escape: Any) -> ast.Call:
+    def _like(self, parsed: exp.Expr, *escape: exp.Expr) -> ast.Call:
         check_args(parsed, "LIKE", "this", "expression", "negate")
         name = "ilike" if isinstance(parsed, exp.ILike) else "like"
         arguments = tuple(self.parse(each) for each in (parsed.this, parsed.expression, *escape))
         call = ast.Call(name, arguments, location_of(parsed))
         return ast.Call("not", (call,), call.location) if parsed.args.get("negate") else call
 
-    def _escape(self, parsed: Any) -> ast.Call:
+    def _escape(self, parsed: exp.Expr) -> ast.Call:
         if not isinstance(parsed.this, exp.Like | exp.ILike):
             raise unsupported(parsed, "ESCAPE without LIKE")
         return self._like(parsed.this, parsed.expression)
 
-    def _case(self, parsed: Any) -> ast.Call:
+    def _case(self, parsed: exp.Expr) -> ast.Call:
         check_args(parsed, "CASE", "this", "ifs", "default")
         base = None if parsed.this is None else self._parse_repeated(parsed.this, len(parsed.args["ifs"]))
-        parts: list[Any] = []
+        parts: list[ast.Expression] = []
         for each in parsed.args["ifs"]:
             condition = self.parse(each.this)
             parts.append(condition if base is None else ast.Call("=", (base, condition), location_of(each)))
@@ -248,23 +248,26 @@ class ExpressionParser(ExpressionBudget):
         parts.append(ast.Constant(None, Type.NULL) if default is None else self.parse(default))
         return ast.Call("case", tuple(parts), location_of(parsed))
 
-    def _filter(self, parsed: Any) -> ast.Call:
+    def _filter(self, parsed: exp.Expr) -> ast.Call:
         call = self.parse(parsed.this)
         if not isinstance(call, ast.Call) or call.name not in AGGREGATES or not call.arguments:
             raise SqlError("42601", "FILTER is only allowed after an aggregate function", location_of(parsed))
         check_args(parsed.expression, "FILTER", "this")
         return filtered(call, self.parse(parsed.expression.this))
 
-    def _extract(self, parsed: Any) -> ast.Call:
+    def _extract(self, parsed: exp.Expr) -> ast.Call:
         name = ast.Constant(str(parsed.this.name).lower(), Type.TEXT, location_of(parsed))
         return ast.Call("date_part", (name, self.parse(parsed.expression)), location_of(parsed))
 
 
-def _delegate(convert: Callable[[calls.Convert, Any], Any]) -> Callable[[ExpressionParser, Any], Any]:
+_Handler = Callable[[ExpressionParser, exp.Expr], ast.Expression]
+
+
+def _delegate(convert: Callable[[calls.Convert, exp.Expr], ast.Expression]) -> _Handler:
     return lambda expressions, parsed: convert(expressions.parse, parsed)
 
 
-_HANDLERS: dict[type, Any] = {
+_HANDLERS: dict[type, _Handler] = {
     exp.Literal: ExpressionParser._literal,
     exp.HexString: ExpressionParser._hex,
     exp.Boolean: ExpressionParser._boolean,

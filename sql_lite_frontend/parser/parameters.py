@@ -1,15 +1,16 @@
 """Matching of the values that a caller supplies to a statement's `?` or `:name` parameters."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser.ast import Explain, Parameter
 
-Parameters = Sequence[Any] | Mapping[str, Any]
+Parameters = Sequence[Value] | Mapping[str, Value]
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +20,7 @@ class ParameterSpec:
     count: int
     positions: Mapping[str, int]
 
-    def to_positional(self, params: Parameters) -> Sequence[Any]:
+    def to_positional(self, params: Parameters) -> Sequence[Value]:
         """Return the values in parameter order. Raises 22023 if they do not match the statement."""
         if self.positions:
             if not isinstance(params, Mapping):
@@ -60,17 +61,17 @@ class CachedStatement:
     param_spec: ParameterSpec
     dialect: Dialect = Dialect.ARGOSY
     param_types: tuple[TypeInfo, ...] | None = None
-    plan_key: tuple[str, Any] | None = None
+    plan_key: tuple[str, Hashable] | None = None
     only_version: bytes | None = None  # Under any other catalog version, execution raises `OtherVersion`.
 
-    def to_positional(self, params: Parameters) -> Sequence[Any]:
+    def to_positional(self, params: Parameters) -> Sequence[Value]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""
         if isinstance(self.statement, Explain) and not self.statement.analyze and not params:
             return ()
         return self.param_spec.to_positional(params)
 
 
-def _is_sequence(params: Any) -> bool:
+def _is_sequence(params: object) -> bool:
     """Return whether `params` is a sequence or an array. A numpy scalar has `__getitem__` but no length."""
     return hasattr(params, "__getitem__") and hasattr(params, "__len__")
 

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from difflib import get_close_matches
 from functools import partial
 from itertools import islice, pairwise
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NoReturn
 
 from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import unterminated
@@ -32,6 +32,7 @@ from argosy.sql.parser.expression import (
 from argosy.sql.parser.schema.show import parse_show
 from argosy.sql.parser.schema.statements import SCHEMA_KEYWORDS, parse_schema_change
 from argosy.sql.parser.select import QueryParser
+from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.control import CONTROL_KEYWORDS, parse_control
 from argosy.sql.parser.utility.sequence import parse_sequence_statement
@@ -45,7 +46,7 @@ from sqlglot.errors import ParseError, TokenError
 from sqlglot.tokenizer_core import Token, TokenType
 
 
-def _parse_substring(sql_parser: Any) -> Any:
+def _parse_substring(sql_parser: parser.Parser) -> exp.Expr:
     """Parse `SUBSTRING(x FROM 2 FOR 3)` as `SUBSTRING(x, 2, 3)`."""
     name = sql_parser._tokens[sql_parser._index - 2]
     arguments = sql_parser._parse_function_args()
@@ -53,7 +54,10 @@ def _parse_substring(sql_parser: Any) -> Any:
         if sql_parser._match(word):
             if word is TokenType.FOR and len(arguments) == 1:
                 arguments.append(exp.Literal.number(1))
-            arguments.append(sql_parser._parse_bitwise() or sql_parser.raise_error("expected an expression"))
+            if (argument := sql_parser._parse_bitwise()) is None:
+                sql_parser.raise_error("expected an expression")
+            else:
+                arguments.append(argument)
     return exp.Anonymous(this="substring", expressions=arguments).update_positions(name)
 
 
@@ -63,7 +67,7 @@ class Argosy(Dialect):
     INTERSECT_BINDS_TIGHTER_THAN_UNION_AND_EXCEPT = False
 
     class Tokenizer(tokens.Tokenizer):  # noqa: D106
-        HEX_STRINGS: ClassVar[list[Any]] = [("x'", "'"), ("X'", "'")]
+        HEX_STRINGS: ClassVar[list[str | tuple[str, str]]] = [("x'", "'"), ("X'", "'")]
         # sqlglot would treat everything after a command keyword as one string.
         COMMANDS: ClassVar[set[TokenType]] = set()
         KEYWORDS: ClassVar[dict[str, TokenType]] = {
@@ -74,17 +78,17 @@ class Argosy(Dialect):
         }
 
     class Parser(ExpressionGrammar):  # noqa: D106
-        FUNCTIONS: ClassVar[dict[str, Any]] = {}
-        FUNCTION_PARSERS: ClassVar[dict[str, Any]] = {
+        FUNCTIONS: ClassVar[dict[str, Callable[..., exp.Expr | None]]] = {}
+        FUNCTION_PARSERS: ClassVar[dict[str, Callable[..., exp.Expr | None]]] = {
             **{name: parser.Parser.FUNCTION_PARSERS[name] for name in ("CAST", "EXTRACT")},
             **ExpressionGrammar.KEYWORD_FUNCTIONS,
             "SUBSTRING": _parse_substring,
         }
-        NO_PAREN_FUNCTIONS: ClassVar[dict[TokenType, Any]] = {}
-        TERM: ClassVar[dict[TokenType, Any]] = {
+        NO_PAREN_FUNCTIONS: ClassVar[dict[TokenType, type[exp.Func]]] = {}
+        TERM: ClassVar = {
             token: node_type for token, node_type in parser.Parser.TERM.items() if token is not TokenType.MOD
         }
-        FACTOR: ClassVar[dict[TokenType, Any]] = {**parser.Parser.FACTOR, TokenType.MOD: exp.Mod}
+        FACTOR: ClassVar = {**parser.Parser.FACTOR, TokenType.MOD: exp.Mod}
         # ISNULL(x) must parse as a call, so that it is reported as an unknown function.
         FUNC_TOKENS: ClassVar[set[TokenType]] = {*parser.Parser.FUNC_TOKENS, TokenType.ISNULL}
         ID_VAR_TOKENS: ClassVar[set[TokenType]] = {*parser.Parser.ID_VAR_TOKENS, TokenType.NOTNULL}
@@ -96,7 +100,7 @@ class Argosy(Dialect):
         IS_PREDICATE_PRECEDENCE = parser.IsPredicatePrecedence.EQUALITY  # `a = b IS NULL` is `(a = b) IS NULL`.
         _backtracks = 0
 
-        def _parse_update(self: Any) -> Any:
+        def _parse_update(self) -> exp.Update:
             """Parse UPDATE with each clause once and in order. sqlglot would keep only the last of two WHEREs."""
             update = exp.Update(
                 this=self._parse_table(joins=True, alias_tokens=self.UPDATE_ALIAS_TOKENS),
@@ -109,17 +113,19 @@ class Argosy(Dialect):
             )
             return self.expression(update)
 
-        def _parse_is(self: Any, this: Any) -> Any:
+        def _parse_is(self, this: exp.Expr | None) -> exp.Expr | None:
             """Parse what follows IS. sqlglot would also accept `a NOT IS NULL`."""
             if self._tokens[self._index - 2].token_type is TokenType.NOT:
                 self.raise_error("NOT must follow IS, not precede it", self._prev)
-            return parser.Parser._parse_is(self, this) or self.raise_error("incomplete IS condition")
+            if (condition := super()._parse_is(this)) is None:
+                self.raise_error("incomplete IS condition")
+            return condition
 
-        def _values_to_select(self: Any, values: Any) -> Any:
+        def _values_to_select(self, values: exp.Values) -> Any:
             """Keep VALUES as it is. sqlglot would wrap it in a SELECT."""
             return values
 
-        def _parse_as_command(self, start: Token, include_trailing_comments: bool = False) -> Any:
+        def _parse_as_command(self, start: Token, include_trailing_comments: bool = False) -> NoReturn:
             """Raise a syntax error where sqlglot would log a warning and accept the statement as opaque text."""
             near = self._curr or start
             raise SqlError("42601", f"unexpected {near.text[:40]!r}", near.start)
@@ -145,7 +151,7 @@ _ENDS_OPERAND = {
 STORED_CODE = ("TRIGGER", "FUNCTION", "PROCEDURE", "AGGREGATE", "RULE")
 _STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", *SCHEMA_KEYWORDS, "WITH", "VALUES", "REPLACE", "(")
 # The parsers that read tokens directly, by the first word of a statement. Each returns None for another's statement.
-_TOKEN_PARSERS: dict[str, tuple[Callable[[TokenReader], Any], ...]] = {
+_TOKEN_PARSERS: dict[str, tuple[Callable[[TokenReader], Statement | None], ...]] = {
     **dict.fromkeys(CONTROL_KEYWORDS, (parse_control,)),
     "CREATE": (parse_create_table, parse_sequence_statement),
     "ALTER": (parse_sequence_statement,),
@@ -223,7 +229,7 @@ def tokenize(text: str) -> list[Token]:
     return tokens
 
 
-def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) -> Any:
+def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) -> Statement:
     if not tokens:
         raise SqlError("42601", "statement is empty")
     words = tuple(token.text.upper() for token in tokens)
@@ -253,18 +259,20 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
         )
     with _parse_errors(text):
         (parsed,) = _dialect.parser().parse(tokens, text)
-    if overriding and parsed is not None:
+    if parsed is None:
+        raise SqlError("42601", "statement could not be parsed")
+    if overriding:
         parsed.meta["overriding"] = overriding
     return _convert_statement(query_parser, parsed)
 
 
-def _parse_prefix(rule: str, tokens: list[Token], text: str) -> tuple[Any, int]:
+def _parse_prefix(rule: str, tokens: list[Token], text: str) -> tuple[exp.Expr | None, int]:
     """Run one rule of sqlglot's parser on the start of `tokens`. Returns its tree and the number of tokens used."""
     used = 0
 
-    def parse_rule(sql_parser: Any) -> Any:
+    def parse_rule(sql_parser: parser.Parser) -> exp.Expr | None:
         nonlocal used
-        parsed = getattr(sql_parser, f"_parse_{rule}")()
+        parsed: exp.Expr | None = getattr(sql_parser, f"_parse_{rule}")()
         used = sql_parser._index
         sql_parser._advance(len(tokens) - used)
         return parsed
@@ -300,7 +308,7 @@ def _syntax_error(error: ParseError, text: str) -> SqlError:
     return SqlError("42601", f"{description} near {word[:40]!r}", offset, hint)
 
 
-def _convert_statement(query_parser: QueryParser, parsed: Any) -> Any:
+def _convert_statement(query_parser: QueryParser, parsed: exp.Expr) -> ast.Query | ast.Write:
     if isinstance(parsed, exp.Query | exp.Values):
         return query_parser.parse(parsed)
     with query_parser.cte_scope(parsed):
@@ -308,7 +316,7 @@ def _convert_statement(query_parser: QueryParser, parsed: Any) -> Any:
         return _convert_non_query(query_parser, parsed)
 
 
-def _convert_non_query(query_parser: QueryParser, parsed: Any) -> Any:
+def _convert_non_query(query_parser: QueryParser, parsed: exp.Expr) -> ast.Write:
     """Convert an INSERT, UPDATE or DELETE statement."""
     match parsed:
         case exp.Insert():

@@ -3,10 +3,9 @@
 A WITH query is inlined at each use, and each use counts towards the statement's limits as if it were written out there.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX
@@ -37,7 +36,7 @@ class QueryParser(QueryBudget):
 
     # -- queries ------------------------------------------------------------------------------------------------------
 
-    def parse(self, parsed: Any) -> ast.Query:
+    def parse(self, parsed: exp.Expr) -> ast.Query:
         """Convert a query of any kind."""
         self._count_queries(1, 1, location_of(parsed))
         self._depth += 1
@@ -47,14 +46,14 @@ class QueryParser(QueryBudget):
         finally:
             self._depth -= 1
 
-    def _parse_subquery(self, parsed: Any) -> ast.Query:
+    def _parse_subquery(self, parsed: exp.Expr) -> ast.Query:
         self._level += 1
         try:
             return self.parse(parsed)
         finally:
             self._level -= 1
 
-    def _parse_node(self, parsed: Any) -> ast.Query:
+    def _parse_node(self, parsed: exp.Expr) -> ast.Query:
         match parsed:
             case exp.Select():
                 return self._select(parsed)
@@ -71,7 +70,7 @@ class QueryParser(QueryBudget):
                 return ast.SetOperation("union", True, (inner,), *self._trailing_clauses(parsed), location_of(parsed))
         raise unsupported(parsed, f"{node_name(parsed)} as a query")
 
-    def parse_rows(self, parsed: Any) -> tuple[tuple[Any, ...], ...]:
+    def parse_rows(self, parsed: exp.Expr) -> tuple[tuple[ast.Expression, ...], ...]:
         """Convert the rows of a VALUES list."""
         return tuple(
             tuple(
@@ -81,7 +80,7 @@ class QueryParser(QueryBudget):
             for row in parsed.expressions
         )
 
-    def _set_operation(self, parsed: Any) -> ast.SetOperation:
+    def _set_operation(self, parsed: exp.Expr) -> ast.SetOperation:
         """Flatten sqlglot's nested tree for `a UNION b UNION c` into one node with three operands."""
         kind, distinct = type(parsed), bool(parsed.args.get("distinct"))
         operator = SET_OPERATORS[kind]
@@ -108,7 +107,9 @@ class QueryParser(QueryBudget):
         operands = tuple(self.parse(each) for each in reversed(parts))
         return ast.SetOperation(operator, not distinct, operands, *self._trailing_clauses(parsed), location_of(parsed))
 
-    def _trailing_clauses(self, parsed: Any) -> tuple[tuple[ast.OrderByItem, ...], Any | None, Any | None]:
+    def _trailing_clauses(
+        self, parsed: exp.Expr
+    ) -> tuple[tuple[ast.OrderByItem, ...], ast.Expression | None, ast.Expression | None]:
         order_by, limit = self.expressions.parse_order_by(parsed.args.get("order")), parsed.args.get("limit")
         if isinstance(limit, exp.Fetch):  # It follows OFFSET, which matters for the numbers of parameters.
             offset = self._limit_or_offset(parsed.args.get("offset"), "OFFSET")
@@ -122,7 +123,7 @@ class QueryParser(QueryBudget):
     # -- WITH ---------------------------------------------------------------------------------------------------------
 
     @contextmanager
-    def cte_scope(self, parsed: Any) -> Iterator[None]:
+    def cte_scope(self, parsed: exp.Expr) -> Iterator[None]:
         """Make the names defined by the WITH clause of `parsed` visible inside the context."""
         outer_ctes = self._ctes
         with_clause = parsed.args.get("with_")
@@ -141,7 +142,7 @@ class QueryParser(QueryBudget):
         finally:
             self._ctes = outer_ctes
 
-    def _parse_cte(self, parsed: Any, recursive: bool) -> None:
+    def _parse_cte(self, parsed: exp.Expr, recursive: bool) -> None:
         check_args(parsed, "WITH", "this", "alias", "materialized")
         if not isinstance(parsed.this, exp.Query | exp.Values):
             raise unsupported(parsed, f"{node_name(parsed.this)} in WITH")
@@ -151,7 +152,7 @@ class QueryParser(QueryBudget):
 
     # -- SELECT -------------------------------------------------------------------------------------------------------
 
-    def _select(self, parsed: Any) -> ast.Select:
+    def _select(self, parsed: exp.Expr) -> ast.Select:
         clauses = ("expressions", "from_", "joins", "where", "group", "having", "distinct", "windows", "with_")
         check_args(parsed, "SELECT", *clauses, *TRAILING_CLAUSES, "locks")
         # FOR UPDATE needs no lock, because a transaction is aborted if a row that it read changes before it writes.
@@ -176,34 +177,36 @@ class QueryParser(QueryBudget):
         trailing, is_distinct = self._trailing_clauses(parsed), distinct is not None and not distinct_on
         return ast.Select(outputs, first, joined, where, group, having, *trailing, is_distinct, distinct_on, windows)
 
-    def _distinct_on(self, parsed: Any) -> tuple[Any, ...]:
+    def _distinct_on(self, parsed: exp.Expr) -> tuple[ast.Expression, ...]:
         check_args(parsed, "DISTINCT", "on")
         on = parsed.args.get("on")
         keys = () if on is None else on.expressions if isinstance(on, exp.Tuple) else (on,)
         if on is not None and not keys:
-            raise SqlError("42601", "DISTINCT ON requires at least one expression", location_of(parsed.parent))
+            raise SqlError(
+                "42601", "DISTINCT ON requires at least one expression", location_of(parsed.parent or parsed)
+            )
         return tuple(self.expressions.parse(each) for each in keys)
 
-    def parse_select_list(self, parsed: Any) -> tuple[ast.SelectItem, ...]:
+    def parse_select_list(self, parsed: Sequence[exp.Expr]) -> tuple[ast.SelectItem, ...]:
         """Convert a select list or a RETURNING list."""
         excess = parsed[COLUMNS_MAX:]
         if excess:
             raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", location_of(excess[0]))
         return tuple(self._select_item(each) for each in parsed)
 
-    def _select_item(self, parsed: Any) -> ast.SelectItem:
+    def _select_item(self, parsed: exp.Expr) -> ast.SelectItem:
         if isinstance(parsed, exp.Alias):
             check_args(parsed, "an alias", "this", "alias")
             return ast.SelectItem(self.expressions.parse(parsed.this), parse_identifier(parsed.args["alias"]))
         return ast.SelectItem(self.expressions.parse(parsed), "")
 
-    def _from_item(self, parsed: Any) -> ast.FromItem:
+    def _from_item(self, parsed: exp.Expr) -> ast.FromItem:
         """Convert an item of FROM. Inside parentheses, sqlglot attaches the following joins to the first item."""
         joins = parsed.args.pop("joins", None)
         item = self._single_item(parsed)
         return ast.JoinedTable(item, self._joins(joins), location=item.location) if joins else item
 
-    def _named_item(self, parsed: Any) -> ast.FromItem:
+    def _named_item(self, parsed: exp.Expr) -> ast.FromItem:
         """Convert a table or a WITH name."""
         _, columns = _parse_alias(parsed)
         if columns:
@@ -212,14 +215,14 @@ class QueryParser(QueryBudget):
         item = table if parsed.args.get("db") else self._resolve_cte(table)
         return ast.JoinedTable(item, (), table.alias, columns, table.location) if columns else item
 
-    def _table_function(self, parsed: Any) -> ast.TableFunction:
+    def _table_function(self, parsed: exp.Table) -> ast.TableFunction:
         check_args(parsed, "a function in FROM", "this", "alias", "db" if parsed.db.lower() == "pg_catalog" else "")
         call, (alias, columns) = self.expressions.parse(parsed.this), _parse_alias(parsed)
         if not isinstance(call, ast.Call):
             raise unsupported(parsed, f"{node_name(parsed.this)} in FROM")
         return ast.TableFunction(call, alias or call.name, columns, location_of(parsed))
 
-    def _single_item(self, parsed: Any) -> ast.FromItem:
+    def _single_item(self, parsed: exp.Expr) -> ast.FromItem:
         if isinstance(parsed, exp.Table) and isinstance(parsed.this, exp.Values):
             check_args(parsed, "VALUES", "this", "alias")
             parsed.this.set("alias", parsed.args.get("alias"))
@@ -242,12 +245,12 @@ class QueryParser(QueryBudget):
             query = self.parse(parsed.this)
         return ast.DerivedTable(query, alias or f"query {self._count}", columns, False, location)
 
-    def _joins(self, parsed: Any) -> tuple[ast.Join, ...]:
+    def _joins(self, parsed: Sequence[exp.Join]) -> tuple[ast.Join, ...]:
         if len(parsed) > JOINS_MAX:
             raise SqlError("54000", f"query has more than {JOINS_MAX} joins", location_of(parsed[JOINS_MAX]))
         return tuple(self._join(each) for each in parsed)
 
-    def _join(self, parsed: Any) -> ast.Join:
+    def _join(self, parsed: exp.Join) -> ast.Join:
         natural = parsed.method.upper() == "NATURAL"
         check_args(parsed, "JOIN", "this", "side", "kind", "on", "using", "method" if natural else "")
         side, kind = (parsed.side or "").upper(), (parsed.kind or "").upper()
@@ -266,13 +269,13 @@ class QueryParser(QueryBudget):
         on_condition = None if condition is None else self.expressions.parse(condition)
         return ast.Join(side.lower() or "inner", table, on_condition, using, natural)
 
-    def _group_by(self, parsed: Any) -> tuple[Any, ...]:
+    def _group_by(self, parsed: exp.Expr | None) -> tuple[ast.Expression, ...]:
         if parsed is None:
             return ()
         check_args(parsed, "GROUP BY", "expressions")
         return tuple(self.expressions.parse(each) for each in parsed.expressions)
 
-    def _fetch(self, parsed: Any) -> Any:
+    def _fetch(self, parsed: exp.Expr) -> ast.Expression:
         """Convert FETCH FIRST to the limit."""
         check_args(parsed, "FETCH", "direction", "count", "limit_options")
         if (options := parsed.args.get("limit_options")) is not None:
@@ -280,7 +283,7 @@ class QueryParser(QueryBudget):
         count = parsed.args.get("count")
         return ast.Constant(1, Type.INTEGER) if count is None else self.expressions.parse(count)
 
-    def _limit_or_offset(self, parsed: Any, name: str) -> Any | None:
+    def _limit_or_offset(self, parsed: exp.Expr | None, name: str) -> ast.Expression | None:
         if parsed is None:
             return None
         if not isinstance(parsed, exp.Limit | exp.Offset):
@@ -291,7 +294,7 @@ class QueryParser(QueryBudget):
         return None if is_all else self.expressions.parse(count)
 
 
-def _is_bracketed_join(parsed: Any) -> bool:
+def _is_bracketed_join(parsed: exp.Expr) -> bool:
     """Return whether parentheses in FROM hold items of FROM, as opposed to a query."""
     inner = parsed.this if isinstance(parsed, exp.Subquery) else None
     if isinstance(inner, exp.Subquery):
@@ -299,7 +302,7 @@ def _is_bracketed_join(parsed: Any) -> bool:
     return isinstance(inner, exp.Table)
 
 
-def _parse_alias(parsed: Any) -> tuple[str, tuple[str, ...]]:
+def _parse_alias(parsed: exp.Expr) -> tuple[str, tuple[str, ...]]:
     """Return the alias of a query in FROM or WITH, which may be empty, and its column aliases."""
     alias = parsed.args.get("alias")
     if alias is None:

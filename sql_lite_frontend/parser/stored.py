@@ -5,11 +5,13 @@ expression or a query, so SHOW CREATE TABLE and dumps keep the meaning of what a
 """
 
 import re
-from typing import Any
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
+from argosy.sql.parser import ast
 
 _EMBEDDED = re.compile(r"(\(\s*)?postgres\s*\(\s*'((?:[^']|'')*+)'\s*\)(?(1)\s*\))", re.IGNORECASE)
 
@@ -31,11 +33,24 @@ def stored_dialect(text: str) -> Dialect:
     return Dialect.POSTGRES if _EMBEDDED.fullmatch(text) else Dialect.ARGOSY
 
 
-def parse_postgres_source(source: str, is_query: bool) -> Any:
-    """Return the AST of a PostgreSQL expression or query. Its locations are offsets in `source`."""
+def parse_postgres_expression(source: str) -> ast.Expression:
+    """Return the AST of a PostgreSQL expression. Its locations are offsets in `source`."""
+    with _postgres_extra():
+        from argosy.sql.parser.postgres.script import parse_expression
+    return parse_expression(source)
+
+
+def parse_postgres_query(source: str) -> ast.Query:
+    """Return the AST of a PostgreSQL query. Its locations are offsets in `source`."""
+    with _postgres_extra():
+        from argosy.sql.parser.postgres.script import parse_query
+    return parse_query(source)
+
+
+@contextmanager
+def _postgres_extra() -> Iterator[None]:
     try:
-        from argosy.sql.parser.postgres.script import parse_expression, parse_query
+        yield
     except ImportError as error:
         message = "the statement uses a default, constraint, index or view that is written in PostgreSQL's dialect"
         raise SqlError("0A000", message, hint="install Argosy with its `postgres` extra") from error
-    return parse_query(source) if is_query else parse_expression(source)

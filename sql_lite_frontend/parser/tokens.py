@@ -1,15 +1,16 @@
 """A cursor over sqlglot's tokens, for the statements that sqlglot misreads or does not know."""
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.parser import ast
+from argosy.sql.parser.conversion import Token
 from argosy.sql.parser.expression import exp, parse_identifier, parse_table_name
 
 T = TypeVar("T")
 # Runs a rule of sqlglot's parser, such as `bitwise`, on the start of some tokens. Returns its tree and the tokens used.
-ParsePrefix = Callable[[str, list[Any], str], tuple[Any, int]]
+ParsePrefix = Callable[[str, list[Token], str], tuple[exp.Expr | None, int]]
 _LITERAL_TOKENS = ("IDENTIFIER", "STRING", "NATIONAL_STRING", "HEX_STRING", "BYTE_STRING", "HEREDOC_STRING")
 
 
@@ -20,7 +21,7 @@ class TokenReader:
     FOREIGN KEY. Every method that expects something raises 42601 if it is not there.
     """
 
-    def __init__(self, text: str, tokens: list[Any], parse_prefix: ParsePrefix) -> None:
+    def __init__(self, text: str, tokens: list[Token], parse_prefix: ParsePrefix) -> None:
         self.text = text
         self.tokens = tokens
         self.index = 0
@@ -35,7 +36,7 @@ class TokenReader:
     @property
     def location(self) -> int:
         """The offset of the next token, or of the last one at the end."""
-        return int(self.tokens[min(self.index, len(self.tokens) - 1)].start)
+        return self.tokens[min(self.index, len(self.tokens) - 1)].start
 
     def peek(self, ahead: int = 0) -> str:
         """Return the next word, or a later one. It is empty for a quoted token and at the end."""
@@ -98,7 +99,7 @@ class TokenReader:
             exp.Table(this=self._identifier(), db=first) if self.accept(".") else exp.Table(this=first)
         )
 
-    def _identifier(self) -> Any:
+    def _identifier(self) -> exp.Identifier:
         token = None if self.at_end else self.tokens[self.index]
         quoted = token is not None and token.token_type.name == "IDENTIFIER"
         if token is None or not (quoted or self.peek().replace("$", "_").isidentifier()):
@@ -112,7 +113,7 @@ class TokenReader:
         if self.at_end or self.tokens[self.index].token_type.name != "STRING":
             return None
         self.index += 1
-        return str(self.tokens[self.index - 1].text)
+        return self.tokens[self.index - 1].text
 
     def integer(self) -> int:
         """Read an integer with an optional sign."""
@@ -137,7 +138,7 @@ class TokenReader:
         self.expect(")")
         return items
 
-    def parse(self, rule: str, end: int | None = None) -> tuple[Any, str]:
+    def parse(self, rule: str, end: int | None = None) -> tuple[exp.Expr, str]:
         """Read what a rule of sqlglot's parser matches before token `end`, and return its tree and its source text.
 
         The rules include `disjunction` for an expression, `bitwise` for one without comparisons and logic, and `types`.

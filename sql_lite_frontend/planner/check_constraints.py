@@ -8,9 +8,9 @@ on columns that it changes. A NULL result is not a violation.
 from collections.abc import Callable, Container
 from dataclasses import replace
 from datetime import UTC, tzinfo
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import Rows, compile_filter
@@ -27,7 +27,7 @@ from argosy.sql.storage.index_entries import format_key, tuple_getter
 HINT_CHARS_MAX = 200
 
 
-def _bind_check(table: Table, fields: tuple[Field, ...], condition: Any) -> Expression:
+def _bind_check(table: Table, fields: tuple[Field, ...], condition: ast.Expression) -> Expression:
     scope = Scope()
     scope.add_table(table.name, fields)
     return Binder(scope, (), {}, no_hook).bind_condition(condition)
@@ -83,7 +83,7 @@ def _is_false(condition: Expression) -> Expression:
     return Operation("is_false", (condition,), Type.BOOLEAN, False)
 
 
-def _violation_error(table: Table, check: Check, key: tuple[Any, ...]) -> SqlError:
+def _violation_error(table: Table, check: Check, key: Row) -> SqlError:
     message = (
         f"row {format_key(table, table.primary_key, key)} violates check constraint {check.name} of table {table.name}"
     )

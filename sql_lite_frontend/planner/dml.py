@@ -6,7 +6,6 @@ run time, in sql_lite_frontend/executor/write_buffer.py.
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any, cast
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
@@ -53,7 +52,7 @@ class DmlPlanner:
             self._dialect = statement.dialect
         match statement:
             case ast.Insert():
-                root: Any = self._insert(statement)
+                root: plan.Write = self._insert(statement)
             case ast.Update():
                 root = self._update(statement)
             case ast.Delete():
@@ -74,7 +73,7 @@ class DmlPlanner:
         return plan.Returning((*fields, *others), expressions, output_names(outputs), others)
 
     def _bind_assignments(
-        self, scan: plan.Scan, assignments: Sequence[tuple[ast.Column, Any]], clause: ClauseBinder
+        self, scan: plan.Scan, assignments: Sequence[tuple[ast.Column, ast.Expression]], clause: ClauseBinder
     ) -> dict[int, Expression]:
         """Bind a SET clause to a mapping from column position to new value. Raises 42701 and others."""
         assigned = dict[int, Expression]()
@@ -132,10 +131,11 @@ class DmlPlanner:
 
     # -- update and delete ---------------------------------------------------------------------------------------------
 
-    def _target_rows(self, statement: ast.Update | ast.Delete) -> tuple[plan.Scan, Scope, Any]:
+    def _target_rows(self, statement: ast.Update | ast.Delete) -> tuple[plan.Scan, Scope, plan.Node]:
         """Return the table scan, the statement's scope, and the plan for the rows that match the WHERE clause."""
         scan = table_scan(statement.table, self._context.tables)
-        scope, source = _table_scope(scan), cast(Any, scan)
+        scope = _table_scope(scan)
+        source: plan.Node = scan
         if statement.others is not None:
             others = FromPlanner(self._context, scope, None).build(statement.others.source, statement.others.joins)
             if scope.tables.count(scan.alias) > 1:
@@ -176,7 +176,7 @@ def _table_scope(scan: plan.Scan) -> Scope:
     return scope
 
 
-def _project(source: Any, row: Sequence[Expression], returning: plan.Returning | None) -> plan.Project:
+def _project(source: plan.Node, row: Sequence[Expression], returning: plan.Returning | None) -> plan.Project:
     """Return the source of an UPDATE or DELETE: `row`, then the columns of other tables that RETURNING uses."""
     expressions = (*row, *(() if returning is None else returning.others))
     return plan.Project(source, expressions, output_fields(expressions))
@@ -202,10 +202,14 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
             column_position(table, each)
     indexes = inferred_indexes(table, on_conflict.target, on_conflict.predicate)
     if not indexes:
-        keys = dict.fromkeys(table.key_names(each) for each in table.unique_indexes if not each.predicate)
-        names = ", ".join(each.name if isinstance(each, ast.Column) else "an expression" for each in on_conflict.target)
-        message = f"({names}) is not the primary key or a unique index of table {table.name}"
-        hint = "use one of: " + ", ".join(f"({each})" for each in keys)
-        hint += "; a partial index also needs its WHERE" * any(each.predicate for each in table.unique_indexes)
-        raise SqlError("42P10", message, on_conflict.target[0].location, hint[:200], "invalid conflict target")
+        raise _invalid_target(table, on_conflict.target)
     return indexes
+
+
+def _invalid_target(table: Table, target: Sequence[ast.Expression]) -> SqlError:
+    keys = dict.fromkeys(table.key_names(each) for each in table.unique_indexes if not each.predicate)
+    names = ", ".join(each.name if isinstance(each, ast.Column) else "an expression" for each in target)
+    message = f"({names}) is not the primary key or a unique index of table {table.name}"
+    hint = "use one of: " + ", ".join(f"({each})" for each in keys)
+    hint += "; a partial index also needs its WHERE" * any(each.predicate for each in table.unique_indexes)
+    return SqlError("42P10", message, target[0].location, hint[:200], "invalid conflict target")

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
@@ -93,19 +92,10 @@ class SelectPlanner:
         else:
             if not select.grouping_sets:
                 self._add_dependent_keys(*expressions, *order, having, *self._windows.inputs, *self._set_calls.inputs)
-            source = self._group_by(self._row_binder.attach_applies(source))
-            if select.grouping_sets or self._sets.calls:
-                source = self._sets.expand(
-                    source, [[keys[i] for i in each] for each in select.grouping_sets] or [source.keys]
-                )
-            source = self._group_binder.attach_applies(source)
+            source = self._group_by(self._row_binder.attach_applies(source), keys)
             expressions = self._rebind_items(expressions, outputs)
             order = self._rebind_items(order, select.order_by)
-            if having is not None and select.having is not None:
-                source = plan.Filter(source, self._rebind_to_groups(having, select.having.location))
-            rebind = partial(self._rebind_to_groups, location=-1)
-            source = self._windows.attach(source, rebind)
-            self._set_calls.rebind(rebind)
+            source = self._after_groups(source, having)
         if distinct_keys and self._select.order_by and self._set_calls.can_follow(order):
             source, distinct_keys = distinct_on(source, order, select.order_by, distinct_keys), 0
         source = self._set_calls.attach(source)
@@ -117,7 +107,7 @@ class SelectPlanner:
         self._aggregate_binder.repeats_volatile = self._windows.repeats_volatile = False
         return list(map(self._windows.as_key, expressions))
 
-    def _bind_output(self, node: Any, clause: ClauseBinder) -> Expression:
+    def _bind_output(self, node: ast.Expression, clause: ClauseBinder) -> Expression:
         """Bind an output. Equal outputs stay distinct if they are volatile, or if a grouping set can omit one."""
         value = clause.bind(node)
         if not self._select.grouping_sets and not nodes.is_volatile(value):
@@ -137,7 +127,7 @@ class SelectPlanner:
         select = self._select
         bound = {id(each.expression): value for each, value in zip(outputs, expressions, strict=True)}
 
-        def bind(node: Any) -> Expression:
+        def bind(node: ast.Expression) -> Expression:
             node = self._resolve_output_ref(node, outputs)
             return bound.get(id(node)) or self._windows.as_key(self._group_binder.bind(node))
 
@@ -154,17 +144,17 @@ class SelectPlanner:
         appended = (ast.OrderByItem(keys[each], False, self._rules.nulls_first) for each in missing)
         return replace(select, order_by=(*select.order_by, *appended)), order, count
 
-    def _is_group_input(self, node: Any, outputs: list[ast.SelectItem]) -> bool:
+    def _is_group_input(self, node: ast.Expression, outputs: list[ast.SelectItem]) -> bool:
         """Return whether a key of GROUP BY names a column of FROM: exactly, or in another case if no alias does."""
         if isinstance(node, ast.Column) and all(each.alias != node.name for each in outputs):
             node = replace(node, name=spelling_of(node, (each.name for each in self._scope.fields)))
         return self._is_input_column(node)
 
-    def _is_input_column(self, node: Any) -> bool:
+    def _is_input_column(self, node: ast.Expression) -> bool:
         """Return whether `node` names a column of FROM, which in GROUP BY takes precedence over an output alias."""
         return isinstance(node, ast.Column) and any(each.name == node.name for each in self._scope.fields)
 
-    def _resolve_output_ref(self, node: Any, outputs: list[ast.SelectItem]) -> Any:
+    def _resolve_output_ref(self, node: ast.Expression, outputs: list[ast.SelectItem]) -> ast.Expression:
         """Replace an output's number or alias in GROUP BY or ORDER BY with that output's expression."""
         position = resolve_ordinal(node, len(outputs))
         if position is not None:
@@ -185,14 +175,14 @@ class SelectPlanner:
 
     # -- groups ------------------------------------------------------------------------------------------------------
 
-    def _add_group_key(self, node: Any, outputs: list[ast.SelectItem]) -> Expression:
+    def _add_group_key(self, node: ast.Expression, outputs: list[ast.SelectItem]) -> Expression:
         output = node if self._is_group_input(node, outputs) else self._resolve_output_ref(node, outputs)
         key = self._row_binder.bind(node) if output is node else self._bind_output(output, self._row_binder)
         field = output_field(key, "key")
         self._group_keys.setdefault(key, replace(field, nullable=True) if self._select.grouping_sets else field)
         return key
 
-    def _bind_window_input(self, node: Any) -> Expression:
+    def _bind_window_input(self, node: ast.Expression) -> Expression:
         """Bind an expression inside a window call. Its field must be nullable if a grouping set can make it NULL."""
         value = self._group_binder.bind(node)
         return with_nullable_keys(replace_with_fields(value, self._group_keys)) if self._select.grouping_sets else value
@@ -208,20 +198,35 @@ class SelectPlanner:
             if each.table in grouped_tables:
                 self._group_keys.setdefault(each, output_field(each, "key"))
 
-    def _group_by(self, source: Any) -> plan.GroupBy:
+    def _group_by(self, source: plan.Node, keys: Sequence[Expression]) -> plan.Node:
+        """Return the groups of all grouping sets, with the results of the subqueries that are evaluated for them."""
         self._subquery_fields = [each.result_field for each in self._group_binder.pending_applies]
         self._group_binder.pending_applies = [
             replace(each, arguments=tuple(self._rebind_to_groups(field, -1) for field in each.arguments))
             for each in self._group_binder.pending_applies
         ]
-        return plan.GroupBy(
+        groups = plan.GroupBy(
             source,
             tuple(self._group_keys),
             tuple(self._aggregates),
             (*self._group_keys.values(), *self._aggregates.values()),
         )
+        sets = [[keys[i] for i in each] for each in self._select.grouping_sets]
+        source = self._sets.expand(groups, sets or [groups.keys]) if sets or self._sets.calls else groups
+        return self._group_binder.attach_applies(source)
 
-    def _rebind_items(self, expressions: list[Expression], items: Sequence[Any]) -> list[Expression]:
+    def _after_groups(self, source: plan.Node, having: Expression | None) -> plan.Node:
+        """Add HAVING and the windows, and rewrite the set-returning calls over the groups."""
+        if having is not None and self._select.having is not None:
+            source = plan.Filter(source, self._rebind_to_groups(having, self._select.having.location))
+        rebind = partial(self._rebind_to_groups, location=-1)
+        source = self._windows.attach(source, rebind)
+        self._set_calls.rebind(rebind)
+        return source
+
+    def _rebind_items(
+        self, expressions: list[Expression], items: Sequence[ast.SelectItem | ast.OrderByItem]
+    ) -> list[Expression]:
         return [
             self._rebind_to_groups(each, item.expression.location)
             for each, item in zip(expressions, items, strict=True)

@@ -53,7 +53,7 @@ class ClauseBinder:
         self._row_subqueries: dict[int, tuple[Expression, tuple[Field, ...]]] = {}  # by the identity of their query
         self._volatile: dict[Expression, Expression | None] = {}  # the condition of each volatile subquery, by holder
 
-    def attach_applies(self, source: Any) -> Any:
+    def attach_applies(self, source: plan.Node) -> plan.Node:
         """Wrap `source` in the pending Apply nodes, so that its rows carry the subquery results."""
         for each in self.pending_applies:
             source = replace(each, source=source)

@@ -49,5 +49,5 @@ def _checked(part: QueryPlan, statement: Any, context: PlanContext) -> QueryPlan
     return part
 
 
-def _tables_read(root: Any) -> set[str]:
+def _tables_read(root: plan.Node) -> set[str]:
     return {each.table.name for each in plan.walk(root) if isinstance(each, plan.Scan)}

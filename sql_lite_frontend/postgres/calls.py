@@ -7,9 +7,10 @@ A function cannot wait, so it asks for its statement to start again after a requ
 from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.postgres.advisory import Key
 from argosy.sql.postgres.settings.definitions import seconds_of
@@ -58,9 +59,7 @@ class PostgresCalls:
             yield from Wait(Signal(), seconds)  # Unlike a Sleep, this frees its timer when it is cancelled.
             self._slept += seconds
 
-    def call(
-        self, name: str, arguments: tuple[Any, ...], state: TransactionState, wait: Callable[..., NoReturn]
-    ) -> Any:
+    def call(self, name: str, arguments: Row, state: TransactionState, wait: Callable[..., NoReturn]) -> Value:
         """Return the result of a function, or NotImplemented if it is not one of these."""
         match name, arguments:
             case "set_config", (setting, value, local):

@@ -1,20 +1,18 @@
 """The SQL engine of PostgreSQL connections."""
 
-from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
+from argosy.sql.executor.spill.workspace import RunElsewhere as RunElsewhere
 from argosy.sql.parser.postgres.script import PostgresStatement, parse_script
 from argosy.sql.parser.postgres.templates import Templates
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, catalog_prefix, keyspace_of
 
-RunElsewhere = Callable[[Callable[[], Any]], Coro[Any]]  # calls a function outside the event loop
 # A longer text without parameters is data, which will not come again. Its tree is 40 times as large, and would
 # lengthen every garbage collection.
 KEPT_LITERAL_CHARS = 64 << 10

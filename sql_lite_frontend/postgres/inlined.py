@@ -6,11 +6,11 @@ template cannot be used, the statement runs from its own text, which also report
 
 from dataclasses import dataclass, replace
 from datetime import tzinfo
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.text import text_decoder
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.system.origins import compile_with_origins
 from argosy.sql.executor.transaction_state import TransactionState
@@ -27,7 +27,7 @@ class Inlined:
 
     text: str
     template: Template
-    values: list[Any]
+    values: list[Value]
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class TemplatePlan:
     prepared: Prepared | None = None
     quoted: tuple[tuple[int, TypeInfo], ...] = ()
 
-    def decode(self, values: list[Any], zone: tzinfo) -> tuple[Any, ...] | None:
+    def decode(self, values: list[Value], zone: tzinfo) -> Row | None:
         """Return the values of the parameters, or None if a literal is not valid for its type."""
         values = values.copy()
         try:

@@ -2,11 +2,12 @@
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.memory import estimate_row_bytes
+from argosy.sql.base.rows import Row
 from argosy.sql.postgres.cursors import Cursor
 from argosy.sql.postgres.statements import Prepared
 
@@ -25,10 +26,10 @@ class Portal:
 
     `cursor` is None until it starts. `count` is the number of rows that it wrote or skipped, or -1. A portal that
     `holds` outlasts its transaction if that commits, and is then `is_kept`. `savepoints` counts those that it was
-    created under, and `epoch` is that of its `NamedObjects` when it started. `formats` is for the protocol.
+    created under, and `epoch` is that of its `NamedObjects` when it started. `formats` has the protocol's codes.
     """
 
-    def __init__(self, prepared: Prepared, values: tuple[Any, ...] = ()) -> None:
+    def __init__(self, prepared: Prepared, values: Row = ()) -> None:
         self.prepared, self.values = prepared, values
         self.columns, self.column_types = prepared.columns, prepared.column_types
         self.command = prepared.tag
@@ -37,7 +38,7 @@ class Portal:
         self.count = -1
         self.savepoints = self.epoch = 0
         self.binary = self.holds = self.is_kept = False
-        self.formats: Any = None
+        self.formats: tuple[int, ...] | None = None
 
     @property
     def is_empty(self) -> bool:

@@ -8,11 +8,12 @@ draws more each time, so it starts again only a few times.
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_unless_plain
+from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
@@ -141,7 +142,7 @@ class SessionCalls:
 
         return StatementContext(self._schema, self._state, _wait)
 
-    def _call(self, name: str, *arguments: Any) -> Any:
+    def _call(self, name: str, *arguments: Value) -> Value:
         calls = self._state.session.calls
         if calls is not None and (result := calls.call(name, arguments, self._state, _wait)) is not NotImplemented:
             return result
@@ -224,7 +225,7 @@ class SessionCalls:
         return self._state.setting(name.lower())
 
 
-_FUNCTIONS: dict[str, Callable[..., Any]] = {
+_FUNCTIONS: dict[str, Callable[..., Value]] = {
     "system_table": lambda calls, *name: calls.system.table(*name),
     "system_function": lambda calls, *call: calls.system.call(*call),
     "nextval": SessionCalls.nextval,

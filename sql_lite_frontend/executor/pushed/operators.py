@@ -5,10 +5,10 @@ Wherever the ranges do not run the program, the scan reads stored rows and compu
 
 from collections.abc import Callable, Sequence
 from functools import cache, partial
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
@@ -61,7 +61,7 @@ class PushedPlan:
             return SpanScan(execution, self._span, self.decoder(), False, limit_hint)
         return PushedScan(execution, published, self, arguments, self._span.bounds(execution.params), limit_hint)
 
-    def _encode_arguments(self, params: Sequence[Any]) -> bytes | None:
+    def _encode_arguments(self, params: Sequence[Value]) -> bytes | None:
         try:
             arguments = encode_arguments(self.pushdown.slots, self._arguments(params)[0])
         except SqlError:  # It counts only if a row needs the value, which a plain scan finds out.
@@ -125,19 +125,21 @@ def build_pushed_scan(scan: plan.Scan, pushdown: Pushdown) -> OperatorFactory:
 
 def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactory:
     """Return the factory of the operator that produces the keys and partial aggregates of a GroupBy node."""
+    scan = node.source
+    assert isinstance(scan, plan.Scan), "only an aggregation over a scan is pushed down"
 
     def make_decoder() -> RowDecoder:
-        decode = ScanDecoder(node.source).decode_entries
+        decode = ScanDecoder(scan).decode_entries
         totals = [_total_of_one_row(*each) for each in partial_aggregates(node)]
         project = compile_projection((*node.keys, *totals), node.source.fields)
 
-        def decode_partials(pairs: KeyValues, params: Sequence[Any]) -> Rows:
+        def decode_partials(pairs: KeyValues, params: Sequence[Value]) -> Rows:
             rows: Rows = project(decode(pairs, params), params)
             return rows
 
         return decode_partials
 
-    return PushedPlan(node.source, pushdown, (), make_decoder, True)
+    return PushedPlan(scan, pushdown, (), make_decoder, True)
 
 
 def _total_of_one_row(name: str, argument: Expression | None) -> Expression:
@@ -152,7 +154,7 @@ def _total_of_one_row(name: str, argument: Expression | None) -> Expression:
 class _MergedCount(Count):
     """COUNT from partial counts."""
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of counts."""
         self.total += sum(values)
 
@@ -160,7 +162,7 @@ class _MergedCount(Count):
 class _MergedAverage(Average):
     """AVG from pairs of a partial sum and its count. The count is None beside the rounding error of another sum."""
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of pairs."""
         super().update([total for total, _ in values])
         self._count += sum([count or 0 for _, count in values]) - len(values)
@@ -185,5 +187,5 @@ def build_merge(node: plan.GroupBy, pushdown: Pushdown, source: OperatorFactory)
     return lambda execution: HashAggregate(execution, source(execution), aggregation)
 
 
-def _pair(total: Any, count: int | None) -> tuple[Any, int | None] | None:
+def _pair(total: Value, count: int | None) -> tuple[Value, int | None] | None:
     return None if total is None else (total, count)

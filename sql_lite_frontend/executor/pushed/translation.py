@@ -178,7 +178,7 @@ class _NodeWriter:
             self._write_argument(expression, Slot(expression.type, expression.nullable))
         elif expression.name == "in":
             tested, *items = expression.arguments
-            values = Constant(tuple(each.value for each in items), items[0].type)
+            values = Constant(tuple(each.value for each in items if isinstance(each, Constant)), items[0].type)
             self._write_argument(values, Slot(values.type, False, len(items)))
             self.write(tested)
             self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))

@@ -10,17 +10,17 @@ Except in a FULL JOIN, the left side is stored and joined in portions, so a quer
 from collections.abc import Iterator
 from itertools import compress
 from math import inf
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS, HASH_ENTRY_BYTES
 from argosy.sql.base.memory import estimate_batch_bytes
+from argosy.sql.base.rows import Row
 from argosy.sql.executor.operators import Append, ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.spill.spool import Spool, in_batches
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection
 from argosy.sql.planner import plan
 
-RowsByKey = dict[tuple[Any, ...], Rows]
+RowsByKey = dict[Row, Rows]
 PORTION_GROWTH = 4  # from the right side to the first portion, and from each portion to the next
 
 

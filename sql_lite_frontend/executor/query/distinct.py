@@ -6,9 +6,9 @@ operator processes each partition.
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
@@ -27,7 +27,7 @@ class HashDistinct:
     def __init__(self, execution: ExecutionContext, source: Operator, level: int = 0) -> None:
         self._execution, self._level = execution, level
         self._source = source
-        self._seen: dict[tuple[Any, ...], None] = {}
+        self._seen: dict[Row, None] = {}
         self._memory = execution.workspace.reserve()
         self._overflow: Partitions | None = None
         self._rest: Operator | None = None
@@ -77,7 +77,7 @@ class HashSetOp:
         self._left, self._right = left, right
         self._node = node
         self._memory = execution.workspace.reserve()
-        self._counts: Counter[tuple[Any, ...]] | None = None
+        self._counts: Counter[Row] | None = None
         self._overflow: tuple[Partitions, Partitions] | None = None  # of the left and the right input
         self._rest: Operator | None = None
         self.exhausted = False
@@ -114,7 +114,7 @@ class HashSetOp:
         self.exhausted = rows is None
         return rows
 
-    def _match(self, rows: Rows, counts: Counter[tuple[Any, ...]]) -> Rows:
+    def _match(self, rows: Rows, counts: Counter[Row]) -> Rows:
         intersect = self._node.operator == "intersect"
         if not self._node.all:
             return [row for row in rows if (row in counts) is intersect]
@@ -127,9 +127,9 @@ class HashSetOp:
                 output.append(row)
         return output
 
-    def _count_right(self) -> Coro[Counter[tuple[Any, ...]]]:
+    def _count_right(self) -> Coro[Counter[Row]]:
         execution = self._execution
-        memory, counts = self._memory, Counter[tuple[Any, ...]]()
+        memory, counts = self._memory, Counter[Row]()
         while (rows := (yield from self._right.next())) is not None:
             if memory.is_full:
                 self._overflow = self._overflow or (
@@ -142,7 +142,7 @@ class HashSetOp:
         return counts
 
 
-def _divert_unknown(rows: Rows, counts: Counter[tuple[Any, ...]], partitions: Partitions) -> Rows:
+def _divert_unknown(rows: Rows, counts: Counter[Row], partitions: Partitions) -> Rows:
     """Return the rows that are in `counts`, and add the others to `partitions`."""
     unknown = [row for row in rows if row not in counts]
     partitions.add(unknown, unknown)
@@ -152,9 +152,9 @@ def _divert_unknown(rows: Rows, counts: Counter[tuple[Any, ...]], partitions: Pa
 class FirstOfGroup:
     """An operator that keeps the first of each run of rows with equal keys."""
 
-    def __init__(self, source: Operator, keys: BatchFunction, params: Sequence[Any]) -> None:
+    def __init__(self, source: Operator, keys: BatchFunction, params: Sequence[Value]) -> None:
         self._source, self._keys, self._params = source, keys, params
-        self._last_key: tuple[Any, ...] | None = None
+        self._last_key: Row | None = None
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:

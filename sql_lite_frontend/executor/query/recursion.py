@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
 from argosy.sql.executor.spill.row_index import RowSet
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection, compile_values
@@ -60,7 +60,7 @@ def build_series(node: plan.Series) -> OperatorFactory:
     arguments = compile_values(((node.start, node.stop, node.step),))
     successor = compile_projection((node.successor,), node.successor_fields)
 
-    def batches(params: Sequence[Any]) -> Iterator[Rows]:
+    def batches(params: Sequence[Value]) -> Iterator[Rows]:
         ((start, stop, step),) = arguments(params)
         if start is None or stop is None or step is None:
             return
@@ -71,7 +71,9 @@ def build_series(node: plan.Series) -> OperatorFactory:
     return lambda execution: PacedScan(execution, batches(execution.params))
 
 
-def _series(start: Any, stop: Any, step: Any, successor: BatchFunction, params: Sequence[Any]) -> Iterator[Any]:
+def _series(
+    start: Value, stop: Value, step: Value, successor: BatchFunction, params: Sequence[Value]
+) -> Iterator[Value]:
     if type(start) is int and step:
         yield from range(start, stop + (1 if step > 0 else -1), step)
         return

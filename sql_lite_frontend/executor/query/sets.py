@@ -2,15 +2,13 @@
 
 from collections.abc import Iterable, Iterator
 from itertools import islice, zip_longest
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Row
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection
 from argosy.sql.planner import plan
-
-Row = tuple[Any, ...]
 
 
 class ProjectSetOperator:

@@ -7,10 +7,10 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from functools import cmp_to_key
 from operator import itemgetter
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS, MERGED_RUNS, SORT_RUN_ROWS
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.spill.spool import SpillFile, Spool, in_batches
 from argosy.sql.executor.spill.workspace import Workspace
@@ -22,13 +22,13 @@ class RowOrder:
     """The order that some sort keys define. `key` is slow, and is meant for comparing a few rows."""
 
     def __init__(self, keys: Sequence[plan.SortKey], positions: Sequence[int]) -> None:
-        self._steps: list[tuple[Callable[[Any], Any], bool]] = []
+        self._steps: list[tuple[Callable[[Row], Value], bool]] = []
         for key, position in zip(keys, positions, strict=True):
-            sort_key: Callable[[Any], Any] = itemgetter(position)
+            sort_key: Callable[[Row], Value] = itemgetter(position)
             if key.field.nullable:
                 sort_key = _nullable_sort_key(position, key.nulls_first is not key.descending)
             self._steps.append((sort_key, key.descending))
-        self.key: Callable[[Any], Any] = cmp_to_key(_comparator(self._steps))
+        self.key: Callable[[Row], Value] = cmp_to_key(_comparator(self._steps))
 
     def sort(self, rows: Rows) -> None:
         """Sort rows in place, with one stable sort per key, last key first."""
@@ -36,13 +36,13 @@ class RowOrder:
             rows.sort(key=sort_key, reverse=reverse)
 
 
-def _nullable_sort_key(position: int, nulls_smallest: bool) -> Callable[[Any], Any]:
+def _nullable_sort_key(position: int, nulls_smallest: bool) -> Callable[[Row], Value]:
     null, other = ((0,), 1) if nulls_smallest else ((1,), 0)
     return lambda row: null if row[position] is None else (other, row[position])
 
 
-def _comparator(steps: Sequence[tuple[Callable[[Any], Any], bool]]) -> Callable[[Any, Any], int]:
-    def compare(first: Any, second: Any) -> int:
+def _comparator(steps: Sequence[tuple[Callable[[Row], Value], bool]]) -> Callable[[Row, Row], int]:
+    def compare(first: Row, second: Row) -> int:
         for sort_key, descending in steps:
             left, right = sort_key(first), sort_key(second)
             if left != right:

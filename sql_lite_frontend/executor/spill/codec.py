@@ -8,15 +8,15 @@ import json
 from collections.abc import Callable, Sequence
 from datetime import date, datetime, time
 from decimal import Decimal
-from typing import Any
 from uuid import UUID
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval
+from argosy.sql.base.rows import Value
 from argosy.sql.expression.compiler import Rows
 
 NATIVE_TYPES = frozenset((type(None), bool, int, float, str))
-CONVERTERS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
+CONVERTERS: dict[type, tuple[Callable[[Value], Value], Callable[[Value], Value]]] = {
     bytes: (lambda value: value.decode("latin-1"), lambda text: text.encode("latin-1")),
     Decimal: (str, Decimal),
     date: (date.toordinal, date.fromordinal),
@@ -33,7 +33,7 @@ class BlockCodec:
     """The codec of one file. A value without an encoding, such as the deferred error of a subquery, stays in memory."""
 
     def __init__(self) -> None:
-        self._retained: dict[int, Any] = {}
+        self._retained: dict[int, object] = {}
 
     def encode(self, rows: Rows) -> bytes:
         """Encode rows of equal width."""
@@ -46,7 +46,7 @@ class BlockCodec:
         count, columns = json.loads(block.decode(errors="surrogatepass"))
         return list(zip(*(self._decode_column(*each) for each in columns), strict=True)) or [()] * count
 
-    def _encode_column(self, column: Sequence[Any]) -> tuple[str, Sequence[Any]]:
+    def _encode_column(self, column: Sequence[Value]) -> tuple[str, Sequence[Value]]:
         types = set(map(type, column))
         if types <= NATIVE_TYPES:
             return NATIVE, column
@@ -61,7 +61,7 @@ class BlockCodec:
         self._retained.update((id(each), each) for each in column)
         return RETAINED, list(map(id, column))
 
-    def _decode_column(self, tag: str, values: list[Any]) -> list[Any]:
+    def _decode_column(self, tag: str, values: list[Value]) -> list[Value]:
         if tag == NATIVE:
             return values
         if tag == MIXED:

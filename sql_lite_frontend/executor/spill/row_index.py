@@ -4,14 +4,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from struct import Struct
-from typing import Any
 
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import Rows
 
-Key = tuple[Any, ...]
 BLOCK_BYTES = 3 << 10  # A lookup decodes a whole block.
 BUCKET_BITS = 12
 _RECORD = Struct("<4sI")  # a part of the key's hash, and the position of the row
@@ -30,7 +29,7 @@ class RowIndex:
         self._buckets = defaultdict[int, bytearray](bytearray)
         self._memory = workspace.reserve()
 
-    def _locate(self, key: Key) -> tuple[bytearray, bytes]:
+    def _locate(self, key: Row) -> tuple[bytearray, bytes]:
         """Return the bucket of a key, and the start of its records."""
         code, bucket = divmod(hash(key), 1 << BUCKET_BITS)
         return self._buckets[bucket], (code & 0xFFFF_FFFF).to_bytes(4)
@@ -43,7 +42,7 @@ class RowIndex:
         self._entries.append([key + row for key, row in zip(keys, rows, strict=True)])
         self._memory.add_bytes(2 * _RECORD.size * len(rows))  # The spool's list of blocks takes as much again.
 
-    def find(self, key: Key) -> Iterator[Rows]:
+    def find(self, key: Row) -> Iterator[Rows]:
         """Yield the rows of `key` in batches, in the order in which they were added."""
         (bucket, code), offset, rows = self._locate(key), -1, Rows()
         while (offset := bucket.find(code, offset + 1)) >= 0:
@@ -56,7 +55,7 @@ class RowIndex:
                 rows = []
         yield rows
 
-    def entries(self) -> Iterator[tuple[Any, ...]]:
+    def entries(self) -> Iterator[Row]:
         """Yield every row with its key in front."""
         return chain.from_iterable(self._entries.batches())
 
@@ -66,7 +65,7 @@ class RowSet:
 
     def __init__(self, workspace: Workspace) -> None:
         self._workspace, self._memory = workspace, workspace.reserve()
-        self._rows: dict[Key, None] = {}
+        self._rows: dict[Row, None] = {}
         self._count = 0
         self._overflow: RowIndex | None = None
 
@@ -75,7 +74,7 @@ class RowSet:
         """Whether the set has outgrown its memory."""
         return self._overflow is not None
 
-    def add_new(self, rows: Iterable[Key]) -> Rows:
+    def add_new(self, rows: Iterable[Row]) -> Rows:
         """Add the rows, and return those that were not in the set."""
         members = self._rows if self._overflow is None else self
         new_rows = [row for row in dict.fromkeys(rows) if row not in members]
@@ -90,10 +89,10 @@ class RowSet:
             self._overflow.add(new_rows, [()] * len(new_rows))
         return new_rows
 
-    def __contains__(self, row: Any) -> bool:
+    def __contains__(self, row: Value) -> bool:
         return row in self._rows or (self._overflow is not None and any(self._overflow.find(row)))
 
-    def __iter__(self) -> Iterator[Key]:
+    def __iter__(self) -> Iterator[Row]:
         return chain(self._rows, () if self._overflow is None else self._overflow.entries())
 
     def __len__(self) -> int:
@@ -106,10 +105,10 @@ class ValueSet:
     def __init__(self, rows: RowSet) -> None:
         self._rows = rows
 
-    def __contains__(self, value: Any) -> bool:
+    def __contains__(self, value: object) -> bool:
         return (value,) in self._rows
 
-    def __iter__(self) -> Iterator[Any]:
+    def __iter__(self) -> Iterator[Value]:
         return (value for (value,) in self._rows)
 
     def __len__(self) -> int:

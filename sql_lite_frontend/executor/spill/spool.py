@@ -1,13 +1,14 @@
 """Temporary files, and the sequences and partitions of rows that are stored in them."""
 
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator
-from typing import IO, Any
+from collections.abc import Hashable, Iterable, Iterator
+from typing import IO
 from weakref import finalize
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, SPILL_BLOCK_BYTES, SPILL_PARTITIONS
 from argosy.sql.base.memory import Reservation, estimate_batch_bytes
+from argosy.sql.base.rows import Row
 from argosy.sql.executor.spill.codec import BlockCodec
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression.compiler import Rows
@@ -134,7 +135,7 @@ class Spool:
         if self._tail:
             yield self._tail
 
-    def __getitem__(self, position: int) -> tuple[Any, ...]:
+    def __getitem__(self, position: int) -> Row:
         if position < len(self.head):
             return self.head[position]
         if position >= self._count - len(self._tail):
@@ -166,7 +167,7 @@ class Partitions:
         self.spools = [Spool(file, None, block_bytes) for _ in range(SPILL_PARTITIONS)]
         self._level = level
 
-    def add(self, keys: Iterable[Any], rows: Rows) -> None:
+    def add(self, keys: Iterable[Hashable], rows: Rows) -> None:
         """Add each row to the spool of its key."""
         parts: list[Rows] = [[] for _ in self.spools]
         level, count = self._level, len(parts)

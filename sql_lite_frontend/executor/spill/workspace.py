@@ -1,16 +1,27 @@
 """The memory, temporary storage and CPU time that the operators of one engine may use."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from io import BytesIO
-from typing import IO, Any, TypeVar
+from typing import IO, Protocol, TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.limits import BATCH_WORK, OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX, WORK_PER_STEP
 from argosy.sql.base.memory import HeldMemory, MemoryPool, Reservation, estimate_row_bytes
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
+RowMapper = Callable[[list[T], Sequence[Value]], Rows]
+
+
+class RunElsewhere(Protocol):
+    """A way to call a function outside the event loop."""
+
+    def __call__(self, function: Callable[[], T], /) -> Coro[T]:
+        """Return the result of the function."""
+        ...
+
 
 TURN_SECONDS = 0.004
 FIRST_SLICE_ROWS = 16
@@ -45,7 +56,7 @@ class Workspace:
         self.disk_limit = disk_limit
         self.disk_used = 0
         self.clock: Callable[[], float] | None = None
-        self.run_in_thread: Callable[[Callable[[], Any]], Coro[Any]] | None = None
+        self.run_in_thread: RunElsewhere | None = None
         self._work = 0
         self._pause_at = 0.0
 
@@ -83,11 +94,11 @@ class Workspace:
         """Return the result of a function. If it `is_long`, it may run in a thread, and must change nothing shared."""
         if not is_long or self.run_in_thread is None:
             return function()
-        result: T = yield from self.run_in_thread(function)
+        result = yield from self.run_in_thread(function)
         self.start_turn()
         return result
 
-    def in_slices(self, process: Callable[[list[Any]], object], rows: list[Any]) -> Coro[None]:
+    def in_slices(self, process: Callable[[list[T]], object], rows: list[T]) -> Coro[None]:
         """Pass all rows to `process`. With a `clock`, it gets them in slices of about one turn, with pauses between."""
         clock, start, size = self.clock, 0, FIRST_SLICE_ROWS
         if clock is None or len(rows) <= size:
@@ -99,17 +110,15 @@ class Workspace:
             start, size = start + size, _next_slice(size, clock() - began)
             yield from self.pace(0)
 
-    def map_rows(self, function: Callable[[Any, Any], Any], rows: list[Any], params: Any) -> Coro[list[Any]]:
+    def map_rows(self, function: RowMapper[T], rows: list[T], params: Sequence[Value]) -> Coro[Rows]:
         """Return `function(rows, params)`, which is computed in slices."""
-        output: list[Any] = []
+        output: Rows = []
         yield from self.in_slices(lambda part: output.extend(function(part, params)), rows)
         return output
 
-    def map_prefix(
-        self, function: Callable[[Any, Any], Any], rows: list[Any], params: Any
-    ) -> Coro[tuple[list[Any], list[Any]]]:
+    def map_prefix(self, function: RowMapper[T], rows: list[T], params: Sequence[Value]) -> Coro[tuple[Rows, list[T]]]:
         """Like `map_rows`, but stop when the output has BATCH_BYTES. Returns it with the remaining input."""
-        clock, start, size, room, output = self.clock, 0, FIRST_SLICE_ROWS, BATCH_BYTES, list[Any]()
+        clock, start, size, room, output = self.clock, 0, FIRST_SLICE_ROWS, BATCH_BYTES, Rows()
         if clock is None or len(rows) <= size:
             return function(rows, params), []
         while start < len(rows) and room > 0:

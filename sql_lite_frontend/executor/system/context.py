@@ -2,9 +2,10 @@
 
 from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
-from typing import Any, NoReturn
+from typing import NoReturn
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.generation.keys import last_key
@@ -54,7 +55,7 @@ class StatementContext(SystemContext):
         """Return the rows of a system table."""
         return table_rows(system_relations()[schema, name], self)
 
-    def call(self, name: str, *arguments: Any) -> Any:
+    def call(self, name: str, *arguments: Value) -> Value:
         """Call a system function."""
         return FUNCTIONS[name](self, *arguments)
 

@@ -1,7 +1,6 @@
 """The table columns from which the columns of a result come. Drivers look them up in the catalog by these numbers."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.postgres.types import type_modifier
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
@@ -28,7 +27,9 @@ def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
     compiled, root = compile_plan(prepared), prepared.root
     if not compiled.column_types:
         return compiled
-    if prepared.is_write:
+    outputs: tuple[Expression, ...]
+    if isinstance(root, plan.Write):
+        assert root.returning is not None, "a write with result columns has RETURNING"
         own = (each for each in root.returning.fields if each not in root.returning.others)
         outputs, sources = root.returning.expressions, {each: (root.table, each.position) for each in own}
     else:
@@ -39,13 +40,13 @@ def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
     return replace(compiled, column_types=types)
 
 
-def numeric_precisions(root: Any) -> list[tuple[int, int]]:
+def numeric_precisions(root: plan.Node) -> list[tuple[int, int]]:
     """Return the digits and the scale of the table column that each output of a query passes on, or zeros."""
     columns = {field: table.columns[position] for field, (table, position) in _sources(root).items()}
     return [(columns[each].digits, columns[each].scale) if each in columns else (0, 0) for each in root.fields]
 
 
-def _sources(root: Any) -> Sources:
+def _sources(root: plan.Node) -> Sources:
     """Return the column of each field in a plan that only passes one on."""
     sources: Sources = {}
     for node in reversed(list(plan.walk(root))):

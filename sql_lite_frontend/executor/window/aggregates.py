@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from math import isfinite
 from operator import gt, lt
-from typing import Any
 
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, check_integer, check_real, normalize_numeric
 from argosy.sql.executor.aggregation import accumulator_factory, compile_aggregate_input
@@ -23,7 +23,7 @@ from argosy.sql.functions.aggregate import WIDE_SUM
 from argosy.sql.planner import plan
 
 # A function yields this between two results when it has worked for long, so that the operator can pause.
-BUSY: Any = object()
+BUSY = object()
 EXACT = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
 
 
@@ -33,15 +33,15 @@ class SlidingCount:
     def __init__(self) -> None:
         self._count = 0
 
-    def add(self, value: Any) -> None:
+    def add(self, value: Value) -> None:
         """Add a value at the end of the queue."""
         self._count += 1
 
-    def remove(self, value: Any) -> None:
+    def remove(self, value: Value) -> None:
         """Remove the oldest value, which is `value`."""
         self._count -= 1
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the aggregate of the values in the queue."""
         return self._count
 
@@ -52,11 +52,11 @@ class SlidingSum(SlidingCount):
     def __init__(self, sql_type: Type, average: bool) -> None:
         super().__init__()
         self._type, self._average = sql_type, average
-        self._total: Any = 0
+        self._total: Value = 0
         self._special: Counter[float] = Counter()  # the infinities and NaN, which cannot be subtracted again
         self._exponents: Counter[int] = Counter()  # The NUMERIC values in the frame decide the scale of the total.
 
-    def add(self, value: Any) -> None:
+    def add(self, value: Value) -> None:
         """Add a value to the total."""
         self._count += 1
         if type(value) is Decimal:
@@ -66,7 +66,7 @@ class SlidingSum(SlidingCount):
             return
         self._total = self._total + value if self._type is Type.INTEGER else EXACT.add(self._total, Decimal(value))
 
-    def remove(self, value: Any) -> None:
+    def remove(self, value: Value) -> None:
         """Subtract a value from the total."""
         self._count -= 1
         if self._type is Type.REAL and not isfinite(value):
@@ -80,7 +80,7 @@ class SlidingSum(SlidingCount):
                 del self._exponents[exponent]
                 self._total = EXACT.quantize(self._total, Decimal(1).scaleb(min((0, *self._exponents))))
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the sum or the average, or None without values. Raises 22003 on overflow."""
         if not self._count:
             return None
@@ -95,22 +95,22 @@ class SlidingSum(SlidingCount):
 class SlidingExtreme(SlidingCount):
     """MIN or MAX. It keeps the values that no later value `beats`, so the oldest of them is the result."""
 
-    def __init__(self, beats: Callable[[Any, Any], Any]) -> None:
+    def __init__(self, beats: Callable[[Value, Value], bool]) -> None:
         self._beats = beats
-        self._candidates: deque[Any] = deque()
+        self._candidates: deque[Value] = deque()
 
-    def add(self, value: Any) -> None:
+    def add(self, value: Value) -> None:
         """Add a value, and drop the candidates that it beats."""
         while self._candidates and self._beats(value, self._candidates[-1]):
             self._candidates.pop()
         self._candidates.append(value)
 
-    def remove(self, value: Any) -> None:
+    def remove(self, value: Value) -> None:
         """Remove the oldest value if it is still a candidate."""
         if self._candidates[0] == value:
             self._candidates.popleft()
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the extreme, or None without values."""
         return self._candidates[0] if self._candidates else None
 
@@ -140,13 +140,13 @@ class FrameAggregate:
             _sliding_factory(aggregate) if slides and not aggregate.distinct and not aggregate.order else None
         )
 
-    def __call__(self, partition: Partition) -> Iterator[Any]:
+    def __call__(self, partition: Partition) -> Iterator[Value]:
         """Yield the result for each row of the partition, and BUSY in between."""
         if self._new_sliding is not None:
             return self._slide(partition, self._new_sliding())
         return self._recompute(partition) if self._frame.exclude else self._accumulate(partition)
 
-    def _feed(self, partition: Partition, positions: range, consume: Callable[[list[Any]], None]) -> Iterator[Any]:
+    def _feed(self, partition: Partition, positions: range, consume: Callable[[list[Value]], None]) -> Iterator[Value]:
         """Pass the aggregate's inputs from some rows to `consume`."""
         rows = partition.rows
         for start in range(0, len(positions), BATCH_ROWS):
@@ -155,7 +155,7 @@ class FrameAggregate:
             if len(batch) > BATCH_ROWS // 16:
                 yield BUSY
 
-    def _accumulate(self, partition: Partition) -> Iterator[Any]:
+    def _accumulate(self, partition: Partition) -> Iterator[Value]:
         state, first, last, result = None, 0, -1, None
         for start, end in frame_extents(partition, self._frame):
             if (start, end) != (first, last):
@@ -165,19 +165,19 @@ class FrameAggregate:
                 last, result = end, state.result()
             yield result
 
-    def _recompute(self, partition: Partition) -> Iterator[Any]:
+    def _recompute(self, partition: Partition) -> Iterator[Value]:
         for parts in frame_parts(partition, self._frame):
             state = self._new_state()
             for part in parts:
                 yield from self._feed(partition, part, state.update)
             yield state.result()
 
-    def _slide(self, partition: Partition, state: SlidingCount) -> Iterator[Any]:
-        def add(values: list[Any]) -> None:
+    def _slide(self, partition: Partition, state: SlidingCount) -> Iterator[Value]:
+        def add(values: list[Value]) -> None:
             for value in values:
                 state.add(value)
 
-        def remove(values: list[Any]) -> None:
+        def remove(values: list[Value]) -> None:
             for value in values:
                 state.remove(value)
 

@@ -6,13 +6,13 @@ Neither bound of a frame ever moves backwards from one row to the next, so all f
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, count, islice, repeat
-from typing import Any, Protocol
+from typing import Protocol
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
 
-Row = tuple[Any, ...]
 Extent = tuple[int, int]  # the positions from the first up to but excluding the second
 
 
@@ -31,10 +31,10 @@ class Partition:
     rows: IndexedRows
     positions: dict[Field, int]
     order: Sequence[plan.SortKey]
-    order_key: Callable[[Row], Any]
-    params: Sequence[Any]
+    order_key: Callable[[Row], Value]
+    params: Sequence[Value]
 
-    def column(self, field: Field) -> Iterator[Any]:
+    def column(self, field: Field) -> Iterator[Value]:
         """Yield the value of `field` in each row."""
         rows, position = self.rows, self.positions[field]
         return (rows[each][position] for each in range(len(rows)))

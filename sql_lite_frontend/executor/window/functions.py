@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator
 from itertools import repeat
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.executor.window.frames import Partition, frame_parts
 from argosy.sql.planner import plan
 
@@ -43,7 +43,7 @@ def _ntile(partition: Partition, call: plan.WindowCall) -> Iterator[int | None]:
         yield from repeat(number + 1, share + (number < larger))
 
 
-def _shifted(partition: Partition, call: plan.WindowCall) -> Iterator[Any]:
+def _shifted(partition: Partition, call: plan.WindowCall) -> Iterator[Value]:
     """Evaluate LAG or LEAD."""
     rows, size, sign = partition.rows, len(partition.rows), 1 if call.name == "lead" else -1
     value_at, offset_at, default_at = (partition.positions[each] for each in call.arguments)
@@ -56,13 +56,13 @@ def _shifted(partition: Partition, call: plan.WindowCall) -> Iterator[Any]:
             yield rows[target][value_at] if 0 <= target < size else row[default_at]
 
 
-def _last_value(partition: Partition, call: plan.WindowCall) -> Iterator[Any]:
+def _last_value(partition: Partition, call: plan.WindowCall) -> Iterator[Value]:
     rows, value_at = partition.rows, partition.positions[call.arguments[0]]
     for parts in frame_parts(partition, call.frame):
         yield next((rows[part[-1]][value_at] for part in reversed(parts) if part), None)
 
 
-def _nth_value(partition: Partition, call: plan.WindowCall) -> Iterator[Any]:
+def _nth_value(partition: Partition, call: plan.WindowCall) -> Iterator[Value]:
     """Evaluate NTH_VALUE, or FIRST_VALUE, which has no second argument."""
     rows, value_at = partition.rows, partition.positions[call.arguments[0]]
     numbers = partition.column(call.arguments[1]) if call.name == "nth_value" else repeat(1)
@@ -78,7 +78,7 @@ def _nth_value(partition: Partition, call: plan.WindowCall) -> Iterator[Any]:
         yield value
 
 
-WINDOW_FUNCTIONS: dict[str, Callable[[Partition, plan.WindowCall], Iterator[Any]]] = {
+WINDOW_FUNCTIONS: dict[str, Callable[[Partition, plan.WindowCall], Iterator[Value]]] = {
     "row_number": _row_number,
     "rank": _rank,
     "dense_rank": _dense_rank,

@@ -4,14 +4,14 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from operator import itemgetter
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.spool import Spool
 from argosy.sql.executor.window.aggregates import BUSY, FrameAggregate
-from argosy.sql.executor.window.frames import IndexedRows, Partition, Row
+from argosy.sql.executor.window.frames import IndexedRows, Partition
 from argosy.sql.executor.window.functions import WINDOW_FUNCTIONS
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
@@ -27,7 +27,7 @@ class CompiledWindow:
         self._order_key = _key_function([self._positions[each.field] for each in node.order])
         self._functions = [_compile_call(each, node) for each in node.calls]
 
-    def evaluate(self, partitions: Sequence[IndexedRows], params: Sequence[Any]) -> Iterator[Rows]:
+    def evaluate(self, partitions: Sequence[IndexedRows], params: Sequence[Value]) -> Iterator[Rows]:
         """Yield the rows of the partitions with their results, in batches of bounded work."""
         output: Rows = []
         for rows in partitions:
@@ -47,11 +47,11 @@ class CompiledWindow:
         yield output
 
 
-def _key_function(positions: Sequence[int]) -> Callable[[Row], Any]:
+def _key_function(positions: Sequence[int]) -> Callable[[Row], Value]:
     return itemgetter(*positions) if positions else lambda row: None
 
 
-def _compile_call(call: plan.WindowCall, node: plan.Window) -> Callable[[Partition], Iterator[Any]]:
+def _compile_call(call: plan.WindowCall, node: plan.Window) -> Callable[[Partition], Iterator[Value]]:
     if call.aggregate is not None:
         return FrameAggregate(call.aggregate, call.frame, node.source.fields)
     function = WINDOW_FUNCTIONS[call.name]
@@ -67,7 +67,7 @@ class WindowOperator:
         self._window = window
         self._current = execution.spool()
         self._evaluated: Spool | None = None  # It keeps the reservation of the previous partition's rows.
-        self._current_key: Any = None
+        self._current_key: Value = None
         self._output: Iterator[Rows] = iter(())
         self.exhausted = False
 

@@ -30,7 +30,7 @@ _STARTS_COUNT = {
 }
 
 
-def _call(sql_parser: Any, name: str, *arguments: Any) -> Any:
+def _call(sql_parser: parser.Parser, name: str, *arguments: exp.Expr | None) -> exp.Anonymous:
     """Return a call that stands for an operator, and may therefore have an internal name."""
     if any(each is None for each in arguments):
         sql_parser.raise_error("incomplete clause or expression")
@@ -39,18 +39,20 @@ def _call(sql_parser: Any, name: str, *arguments: Any) -> Any:
     return call
 
 
-def _infix(name: str, *extra: str) -> Callable[[Any, Any], Any]:
+def _infix(name: str, *extra: str) -> Callable[[parser.Parser, exp.Expr], exp.Expr]:
     return lambda sql_parser, left: _call(
         sql_parser, name, left, sql_parser._parse_bitwise(), *map(exp.Literal.string, extra)
     )
 
 
-def _parse_trim(sql_parser: Any) -> Any:
+def _parse_trim(sql_parser: parser.Parser) -> exp.Expr:
     """Parse `TRIM([BOTH | LEADING | TRAILING] [characters] FROM text)` or `TRIM(text [, characters])`."""
     token = sql_parser._tokens[sql_parser._index - 2]
     is_column = sql_parser._next.token_type in (TokenType.R_PAREN, TokenType.COMMA)
     side = sql_parser._prev.text.upper() if not is_column and sql_parser._match_texts(_TRIM_FUNCTIONS) else "BOTH"
-    arguments = [] if sql_parser._curr.token_type is TokenType.FROM else sql_parser._parse_function_args()
+    arguments: list[exp.Expr | None] = []
+    if sql_parser._curr.token_type is not TokenType.FROM:
+        arguments += sql_parser._parse_function_args()
     if text_is_last := sql_parser._match(TokenType.FROM):
         arguments.append(sql_parser._parse_bitwise())
     if sql_parser._curr.token_type is not TokenType.R_PAREN:
@@ -63,18 +65,18 @@ def _parse_trim(sql_parser: Any) -> Any:
 class ExpressionGrammar(parser.Parser):
     """The base class of Argosy's parser."""
 
-    KEYWORD_FUNCTIONS: ClassVar[dict[str, Any]] = {"TRIM": _parse_trim}
-    TYPE_LITERAL_PARSERS: ClassVar[Any] = {}
-    LAMBDAS: ClassVar[Any] = {TokenType.FARROW: parser.Parser.LAMBDAS[TokenType.FARROW]}  # `name => value` only
-    COLUMN_OPERATORS: ClassVar[Any] = {
+    KEYWORD_FUNCTIONS: ClassVar = {"TRIM": _parse_trim}
+    TYPE_LITERAL_PARSERS: ClassVar = {}
+    LAMBDAS: ClassVar = {TokenType.FARROW: parser.Parser.LAMBDAS[TokenType.FARROW]}  # `name => value` only
+    COLUMN_OPERATORS: ClassVar = {
         each: parser.Parser.COLUMN_OPERATORS[each] for each in (TokenType.DOT, TokenType.DCOLON)
     }
-    BITWISE: ClassVar[Any] = {
+    BITWISE: ClassVar = {
         TokenType.AMP: exp.BitwiseAnd,
         TokenType.PIPE: exp.BitwiseOr,
         TokenType.HASH: exp.BitwiseXor,
     }
-    RANGE_PARSERS: ClassVar[Any] = {
+    RANGE_PARSERS: ClassVar = {
         **parser.Parser.RANGE_PARSERS,
         TokenType.GLOB: _infix("glob_match"),
         TokenType.TILDE: _infix("regexp_like"),
@@ -87,7 +89,7 @@ class ExpressionGrammar(parser.Parser):
         TokenType.PLACEHOLDER: _infix("jsonb_exists"),
     }
 
-    def _parse_factor_operand(self: Any) -> Any:
+    def _parse_factor_operand(self) -> exp.Expr | None:
         this = self._parse_unary()
         while (name := _TIGHT_OPERATORS.get(self._curr.token_type)) is not None and this is not None:
             self._advance()
@@ -97,10 +99,10 @@ class ExpressionGrammar(parser.Parser):
                 this = self.expression(exp.Collate(this=this, expression=self._parse_id_var()))
         return this
 
-    def _parse_types(self: Any, check_func: bool = False, *_: Any, **__: Any) -> Any:
+    def _parse_types(self, check_func: bool = False, *_: object, **__: object) -> exp.Expr | None:
         return read_type(self, in_expression=check_func)
 
-    def _parse_interval(self: Any, *_: Any, **__: Any) -> Any:
+    def _parse_interval(self, *_: object, **__: object) -> Any:
         """Parse an interval. Unless a string, or a count and a unit, follow it, `interval` is a column name."""
         start, keyword, is_text = self._index, self._curr, self._next.token_type is TokenType.STRING
         if keyword.token_type is not TokenType.INTERVAL or not (is_text or self._next.token_type in _STARTS_COUNT):
@@ -109,13 +111,15 @@ class ExpressionGrammar(parser.Parser):
         value = self._parse_string() if is_text else self._parse_term()
         fields = self._parse_interval_unit()
         if fields and self._match_text_seq("TO"):
-            fields += " to " + (self._parse_interval_unit() or self.raise_error("expected a unit"))
+            if not (last := self._parse_interval_unit()):
+                self.raise_error("expected a unit")
+            fields += f" to {last}"
         if not fields and not is_text:
             self._retreat(start)
             return None
         return _call(self, "interval", value, exp.Literal.string(fields or "second")).update_positions(keyword)
 
-    def _parse_interval_unit(self: Any) -> str:
+    def _parse_interval_unit(self) -> str:
         """Parse a unit, if one is next. The number in `DAY (3)` only reserves digits, so it is skipped."""
         if self._curr.token_type is TokenType.STRING or not self._match_texts(_UNIT_WORDS):
             return ""

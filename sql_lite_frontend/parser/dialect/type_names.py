@@ -11,7 +11,7 @@ _NAMES = frozenset((*TYPE_NAMES, *REFUSED_TYPE_NAMES))
 _PREFIXES = frozenset(" ".join(name.split()[: count + 1]) for name in _NAMES for count in range(name.count(" ") + 1))
 
 
-def read_type(parser: Any, in_expression: bool) -> Any:
+def read_type(parser: Any, in_expression: bool) -> exp.DataType | None:
     """Read a type if one is next, and return a node whose `meta` has its upper-case `name` and its `sizes`.
 
     In an expression, a word such as `date` is a type only if a literal follows it. Otherwise it is a name.

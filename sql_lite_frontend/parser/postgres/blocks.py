@@ -4,18 +4,17 @@ SQL statements, expressions and types stay text until they run, because earlier 
 """
 
 import re
-from dataclasses import dataclass
 from itertools import islice, pairwise
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.names import parse_name
 from argosy.sql.parser.postgres.library import parse_tree
-from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
+from argosy.sql.parser.postgres.nodes import Node, Tree, strings, unsupported
 from argosy.sql.parser.postgres.scanner import scan
 from argosy.sql.parser.postgres.schema.source import require_no_parameters
 from argosy.sql.parser.postgres.schema.tokens import Tokens, items, tokens_of
 from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.utility.block_ast import Assign, Block, Body, For, If, Raise, Return, SqlStep, Step
 
 DEPTH_MAX = 32
 # Maps the name of a condition to the start of the SQLSTATEs that it matches.
@@ -34,72 +33,9 @@ _REFUSED_WORDS = (
 _REFUSED_IN_DECLARATION = ("constant", "cursor", "alias", "collate", "not", "%")
 _TAKES_VARIABLES = frozenset(("SelectStmt", "InsertStmt", "UpdateStmt", "DeleteStmt", "CreateTableAsStmt"))
 _BODY_ENDS = ("end", "else", "elsif", "elseif", "exception", "when")
-Body = tuple[Any, ...]  # Each step is an instance of one of the classes below.
 
 
-@dataclass(frozen=True, slots=True)
-class Statement:
-    """An SQL statement, whose first row goes `into` variables. PERFORM and EXECUTE may have rows that go nowhere.
-
-    For EXECUTE, `text` is the expression that gives the statement, and `using` has those of its parameters.
-    """
-
-    kind: str  # `sql`, `perform` or `execute`
-    text: str
-    into: tuple[str, ...] = ()
-    strict: bool = False
-    using: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Assign:
-    """An assignment, or with a `type` the declaration of a variable."""
-
-    name: str
-    value: str
-    type: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class Block:
-    """DECLARE ... BEGIN ... END. Each handler has the starts of the SQLSTATEs that it catches."""
-
-    variables: tuple[Assign, ...]
-    body: Body
-    handlers: tuple[tuple[tuple[str, ...], Body], ...]
-
-
-@dataclass(frozen=True, slots=True)
-class For:
-    """FOR over the rows of a statement, or over the integers between two expressions."""
-
-    targets: tuple[str, ...]
-    source: Statement | tuple[str, str]
-    body: Body
-
-
-@dataclass(frozen=True, slots=True)
-class Return:
-    """RETURN."""
-
-
-@dataclass(frozen=True, slots=True)
-class If:
-    """IF, as the conditions and the bodies of its branches. The condition of ELSE is `true`."""
-
-    branches: tuple[tuple[str, Body], ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Raise:
-    """RAISE. `level` is `notice`, `warning` or `exception`. The values of `arguments` go between the `parts`."""
-
-    level: str
-    parts: tuple[str, ...]
-    arguments: tuple[str, ...]
-
-
-def do_statement(node: Node) -> tuple[Any, str]:
+def do_statement(node: Node) -> tuple[Block, str]:
     """Translate DO."""
     options = {each["DefElem"]["defname"]: each["DefElem"]["arg"]["String"].get("sval", "") for each in node["args"]}
     if options.get("language", "plpgsql") != "plpgsql":
@@ -205,7 +141,7 @@ class _BlockParser:
     def _body(self, depth: int) -> Body:
         if depth > DEPTH_MAX:
             raise SqlError("54001", f"a DO block can be nested at most {DEPTH_MAX} deep")
-        steps: list[Any] = []
+        steps: list[Step] = []
         while self._word and self._word not in _BODY_ENDS:
             self._refuse_next()
             if self._word in ("declare", "begin"):
@@ -220,14 +156,14 @@ class _BlockParser:
             self._expect(";")
         return tuple(steps)
 
-    def _simple_step(self, tokens: Tokens) -> Assign | Statement:
+    def _simple_step(self, tokens: Tokens) -> Assign | SqlStep:
         if tokens[1:] and tokens[1].word in (":", "="):
             return Assign(self._name(tokens[:1]), self._value(tokens[1:]))
         if tokens and tokens[0].word == "perform":
-            return Statement("perform", f"SELECT {self._source(tokens[1:])}")
+            return SqlStep("perform", f"SELECT {self._source(tokens[1:])}")
         return self._statement(tokens)
 
-    def _statement(self, tokens: Tokens) -> Statement:
+    def _statement(self, tokens: Tokens) -> SqlStep:
         """Take INTO and its variables out of a statement, and likewise the USING of EXECUTE."""
         candidates = (
             position
@@ -243,19 +179,19 @@ class _BlockParser:
         into = tuple(map(self._name, items(tokens[first:end]))) if tokens[first:end] else ()
         before, after = (tokens[:start], tokens[end:]) if into else (tokens, [])
         if not tokens or tokens[0].word != "execute":
-            return Statement(
+            return SqlStep(
                 "sql", " ".join([self._source(before), *map(self._source, filter(None, [after]))]), into, strict
             )
         rest = before[1:] + after
         end = _find(rest, "using")
         using = tuple(map(self._source, items(rest[end + 1 :]))) if rest[end + 1 :] else ()
-        return Statement("execute", self._source(rest[:end]), into, strict, using)
+        return SqlStep("execute", self._source(rest[:end]), into, strict, using)
 
     def _for(self, depth: int) -> For:
         names, tokens = self._until("in"), self._until("loop")
         targets, text = tuple(map(self._name, items(names) if names else [[]])), self._source(tokens)
         dots = (each.start for each in tokens if each.word == "." and self._text[each.start - 1] == ".")
-        source: Statement | tuple[str, str]
+        source: SqlStep | tuple[str, str]
         if (split := next(dots, None)) is None:
             source = self._statement(tokens)
         elif tokens[0].word == "reverse" or _find(tokens, "by") < len(tokens) or len(targets) > 1:
@@ -305,7 +241,7 @@ def column_references(text: str) -> list[tuple[int, int, tuple[str, ...]]]:
     """Return the start, the end and the parts of each name in a statement that could be a variable, in order."""
     tree, found = [each["stmt"] for each in parse_tree(text)], []
     require_no_parameters({"statements": tree}, "a DO block", -1)
-    translator, pending = Translator(text), list[Any](each for each in tree if each.keys() <= _TAKES_VARIABLES)
+    translator, pending = Translator(text), list[Tree](each for each in tree if each.keys() <= _TAKES_VARIABLES)
     while pending:
         node = pending.pop()
         pending += node.values() if isinstance(node, dict) else node if isinstance(node, list) else ()

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
@@ -13,7 +12,8 @@ from argosy.sql.parser.postgres.from_clause import from_clause
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, call, rule, unsupported, unwrap
 from argosy.sql.parser.postgres.queries import QUERY_FIELDS, MainStatement
 from argosy.sql.parser.postgres.translator import Translator
-from argosy.sql.parser.query.lowering import check_collation, subquery_columns
+from argosy.sql.parser.query.lowering import check_collation, scalar_query, subquery_columns
+from argosy.sql.parser.statement import Planned
 
 _OVERRIDING = {"OVERRIDING_SYSTEM_VALUE": "system", "OVERRIDING_USER_VALUE": "user"}
 _PLAIN_VALUES_FIELDS = {"valuesLists", "limitOption", "op"}
@@ -23,7 +23,7 @@ def _insert(translator: Translator, fields: Node) -> ast.Insert:
     table = translator.table_name(fields["relation"])
     columns: tuple[ast.Column, ...] | None = tuple(_target(translator, each) for each in fields.get("cols", ()))
     source, query = fields.get("selectStmt"), None
-    rows: tuple[tuple[Any, ...], ...] = ()
+    rows: tuple[tuple[ast.Expression, ...], ...] = ()
     if source is None:
         columns, rows = None, ((),)
     elif source["SelectStmt"].keys() == _PLAIN_VALUES_FIELDS:
@@ -46,7 +46,7 @@ def _target(translator: Translator, node: Node) -> ast.Column:
     return ast.Column("", fields["name"], location, POSTGRES)
 
 
-def _value(translator: Translator, node: Node) -> Any:
+def _value(translator: Translator, node: Node) -> ast.Expression:
     return ast.Default(translator.location(node)) if "SetToDefault" in node else translator.expression(node)
 
 
@@ -65,7 +65,7 @@ def _on_conflict(translator: Translator, fields: Node) -> ast.OnConflict:
     return ast.OnConflict(target, assignments, where, location, infer.get("conname", ""), predicate)
 
 
-def _conflict_key(translator: Translator, fields: Node, location: int) -> Any:
+def _conflict_key(translator: Translator, fields: Node, location: int) -> ast.Expression:
     translator.check_fields(fields, "a conflict target", "name", "expr", "ordering", "nulls_ordering", "collation")
     if fields["ordering"] != "SORTBY_DEFAULT" or fields["nulls_ordering"] != "SORTBY_NULLS_DEFAULT":
         raise SqlError("42P10", "ASC, DESC and NULLS are not allowed in ON CONFLICT", location)
@@ -74,9 +74,9 @@ def _conflict_key(translator: Translator, fields: Node, location: int) -> Any:
     return translator.optional(fields.get("expr")) or ast.Column("", fields["name"], location, POSTGRES)
 
 
-def _assignments(translator: Translator, nodes: list[Node]) -> tuple[tuple[ast.Column, Any], ...]:
+def _assignments(translator: Translator, nodes: list[Node]) -> tuple[tuple[ast.Column, ast.Expression], ...]:
     """Translate a SET clause. The grammar repeats the source of `(a, b) = …` for each column."""
-    assignments, row = list[tuple[ast.Column, Any]](), tuple[Any, ...]()
+    assignments, row = list[tuple[ast.Column, ast.Expression]](), tuple[ast.Expression, ...]()
     for each in nodes:
         node = each["ResTarget"]["val"]
         multiple = node.get("MultiAssignRef")
@@ -90,7 +90,9 @@ def _assignments(translator: Translator, nodes: list[Node]) -> tuple[tuple[ast.C
     return tuple(assignments)
 
 
-def _assign_element(translator: Translator, node: Node, value: Any, assignments: list[tuple[ast.Column, Any]]) -> None:
+def _assign_element(
+    translator: Translator, node: Node, value: ast.Expression, assignments: list[tuple[ast.Column, ast.Expression]]
+) -> None:
     """Add `a[i] = value` as an assignment to `a`, which includes any earlier assignment to an element of `a`."""
     steps = [each.get("A_Indices") for each in node["ResTarget"]["indirection"]]
     if any(each is None or each.get("is_slice") for each in steps) or isinstance(value, ast.Default):
@@ -105,10 +107,10 @@ def _assign_element(translator: Translator, node: Node, value: Any, assignments:
     assignments.append((column, call("set elements", (column, *parts), column.location)))
 
 
-def _assigned_row(translator: Translator, source: Node, width: int) -> tuple[Any, ...]:
+def _assigned_row(translator: Translator, source: Node, width: int) -> tuple[ast.Expression, ...]:
     location = translator.location(source)
     if is_scalar_subquery(source):
-        return subquery_columns(translator.repeated(source, width).query, width, location, POSTGRES)
+        return subquery_columns(scalar_query(translator.repeated(source, width)), width, location, POSTGRES)
     if "RowExpr" not in source:
         raise unsupported("assigning several columns from anything but a subquery or ROW(…)", location)
     row = tuple(_value(translator, each) for each in source["RowExpr"].get("args", ()))
@@ -133,8 +135,8 @@ def _delete(translator: Translator, fields: Node) -> ast.Delete:
     return ast.Delete(table, translator.optional(fields.get("whereClause")), _returning(translator, fields), others)
 
 
-def _write_rule(translate: Callable[[Translator, Node], Any], tag: str, *known: str) -> Rule:
-    def with_ctes(translator: Translator, fields: Node) -> tuple[Any, str]:
+def _write_rule(translate: Callable[[Translator, Node], ast.Write], tag: str, *known: str) -> Rule:
+    def with_ctes(translator: Translator, fields: Node) -> tuple[ast.Write, str]:
         if "withClause" not in fields:
             return translate(translator, fields), tag
         with translator.queries.cte_scope(fields):
@@ -147,9 +149,9 @@ def _select(translator: Translator, fields: Node) -> tuple[ast.Query, str]:
     return translator.queries.query(fields), "SELECT"
 
 
-def main_statement(translator: Translator, node: Node) -> tuple[Any, str]:
+def main_statement(translator: Translator, node: Node) -> tuple[Planned, str]:
     """Translate a statement of `RULES`, and allow writes in its WITH clause."""
-    writes: list[tuple[str, Any]] = []
+    writes: list[tuple[str, ast.Write]] = []
 
     def add_write(name: str, write: Node) -> ast.Query:
         key = f"{name} {len(writes)}"  # A recursive query may have the same name.

@@ -66,11 +66,10 @@ def _function(translator: "Translator", fields: Node) -> ast.FromItem:
     (alias, columns), calls = _alias(fields), []
     for each in fields["functions"]:
         node, definitions = each["List"]["items"]
-        calls.append(translator.expression(node))
-        if not isinstance(calls[-1], ast.Call):
-            raise unsupported("this kind of expression in FROM", calls[-1].location)
-        if listed := definitions.get("List", {}).get("items") or fields.get("coldeflist"):
-            calls[-1] = _with_columns(translator, calls[-1], listed)
+        if not isinstance(call := translator.expression(node), ast.Call):
+            raise unsupported("this kind of expression in FROM", call.location)
+        listed = definitions.get("List", {}).get("items") or fields.get("coldeflist")
+        calls.append(_with_columns(translator, call, listed) if listed else call)
         alias = alias or output_name({"val": node})
     call = calls[0] if len(calls) == 1 else ast.Call("rows from", tuple(calls), calls[0].location, dialect=POSTGRES)
     if call.name in VIEW_FUNCTIONS and not call.arguments and "ordinality" not in fields:

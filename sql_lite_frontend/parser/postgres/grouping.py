@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable
 from itertools import combinations, islice, product
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import Node, unwrap
 
 if TYPE_CHECKING:
@@ -15,9 +16,11 @@ GROUPING_SETS_MAX = 64  # Each set reads the input again.
 Sets = list[tuple[int, ...]]
 
 
-def group_by(translator: "Translator", nodes: list[Node]) -> tuple[tuple[Any, ...], tuple[tuple[int, ...], ...]]:
+def group_by(
+    translator: "Translator", nodes: list[Node]
+) -> tuple[tuple[ast.Expression, ...], tuple[tuple[int, ...], ...]]:
     """Return the keys and, unless they form one plain list, the positions of the keys in each set. Raises 54001."""
-    keys: list[Any] = []
+    keys: list[ast.Expression] = []
 
     def expand(node: Node) -> Sets:
         kind, fields = unwrap(node)

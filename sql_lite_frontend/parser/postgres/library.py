@@ -7,7 +7,6 @@ process's memory even if it is not used, so it is no larger than that.
 """
 
 import threading
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.postgres.nodes import Node
@@ -35,7 +34,7 @@ def parse_tree(text: str) -> list[Node]:
     if len(text) <= SHORT_TEXT_CHARS:
         return _parse(text)
     mebibytes = min(BASE_STACK_MEBIBYTES + check_tokens(text) // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX)
-    outcome: list[Any] = []
+    outcome: list[list[Node] | Exception] = []
 
     def run() -> None:
         try:
@@ -53,7 +52,7 @@ def parse_tree(text: str) -> list[Node]:
         finally:
             threading.stack_size(previous)
     thread.join()
-    result: list[Node] | Exception = outcome.pop()
+    result = outcome.pop()
     if isinstance(result, Exception):
         raise result
     return result

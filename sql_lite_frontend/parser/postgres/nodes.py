@@ -7,13 +7,17 @@ rejected by name, so that no syntax is silently ignored.
 
 import re
 from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 
-Node = dict[str, Any]
+if TYPE_CHECKING:
+    from argosy.sql.parser.postgres.translator import Translator
+
+Tree: TypeAlias = Any  # any part of the JSON
+Node = dict[str, Tree]
 
 POSTGRES = Dialect.POSTGRES
 SCHEMAS = ("public", "pg_catalog", "information_schema")
@@ -40,11 +44,11 @@ _FILLER_WORDS = ("stmt", "expr", "clause", "constructor")
 class Rule(NamedTuple):
     """The translation of one kind of node, which takes the translator and the node's fields."""
 
-    translate: Callable[[Any, Node], Any]
+    translate: Callable[["Translator", Node], Any]
     fields: frozenset[str]
 
 
-def rule(translate: Callable[[Any, Node], Any], *fields: str) -> Rule:
+def rule(translate: Callable[["Translator", Node], Any], *fields: str) -> Rule:
     """Return the rule for a translation that understands `fields`."""
     return Rule(translate, frozenset((*fields, "location")))
 
@@ -71,11 +75,11 @@ def unsupported(feature: str, location: int = -1, hint: str = "") -> SqlError:
     return SqlError("0A000", f"{feature} is not supported", location, hint)
 
 
-def call(name: str, arguments: tuple[Any, ...], location: int) -> ast.Call:
+def call(name: str, arguments: tuple[ast.Expression, ...], location: int) -> ast.Call:
     """Return a call of an operator or a function in PostgreSQL's dialect."""
     return ast.Call(name, arguments, location, False, (), POSTGRES)
 
 
-def negated(condition: Any) -> ast.Call:
+def negated(condition: ast.Expression) -> ast.Call:
     """Return NOT of a condition."""
     return call("not", (condition,), condition.location)

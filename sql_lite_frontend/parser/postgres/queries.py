@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
@@ -28,7 +28,7 @@ _SELECT_FIELDS = (
 )  # fmt: skip
 QUERY_FIELDS = (*_SELECT_FIELDS, "valuesLists", "larg", "rarg", "all")
 
-Trailing = tuple[tuple[ast.OrderByItem, ...], Any | None, Any | None]
+Trailing = tuple[tuple[ast.OrderByItem, ...], ast.Expression | None, ast.Expression | None]
 
 
 class MainStatement(NamedTuple):
@@ -128,7 +128,7 @@ class QueryTranslator(QueryBudget):
         _check_keys([each.expression for each in order], "ORDER BY")
         return order, self._row_count(fields.get("limitCount")), self._row_count(fields.get("limitOffset"))
 
-    def _row_count(self, node: Node | None) -> Any | None:
+    def _row_count(self, node: Node | None) -> ast.Expression | None:
         """Translate the count of LIMIT or OFFSET. The grammar turns ALL into NULL."""
         return None if node is None or "isnull" in node.get("A_Const", ()) else self._translator.expression(node)
 
@@ -161,7 +161,7 @@ class QueryTranslator(QueryBudget):
         return tuple([ast.SelectItem(self._translator.expression(each["val"]), output_name(each)) for each in targets])
 
 
-def _check_keys(keys: Sequence[Any], clause: str) -> None:
+def _check_keys(keys: Sequence[ast.Expression], clause: str) -> None:
     """Raise 42601 if a key is a constant that cannot be the number of a column."""
     for each in keys:
         if type(each) is ast.Constant and each.type is not Type.INTEGER:

@@ -15,6 +15,7 @@ from argosy.sql.parser.postgres.schema.source import require_no_parameters, requ
 from argosy.sql.parser.postgres.schema.statements import SCHEMA_STATEMENTS
 from argosy.sql.parser.postgres.schema.tables import select_into
 from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.statement import Tagged
 from argosy.sql.parser.utility.postgres_ast import Refused
 
 _SPACE = " \t\r\n\f\v"
@@ -72,7 +73,7 @@ def _translate(node: Node, text: str, start: int, offset: int) -> PostgresStatem
     return PostgresStatement(statement, translator.parameter_count, text, offset, tag, frozenset(translator.databases))
 
 
-def _statement(translator: Translator, node: Node) -> tuple[Any, str]:
+def _statement(translator: Translator, node: Node) -> Tagged:
     kind, fields = unwrap(node)
     if "intoClause" in fields:
         return select_into(translator, fields)
@@ -81,7 +82,7 @@ def _statement(translator: Translator, node: Node) -> tuple[Any, str]:
     if kind in dml.RULES:
         return dml.main_statement(translator, node)
     if kind in session.RULES:
-        translated: tuple[Any, str] = translator.apply(session.RULES, node)
+        translated: Tagged = translator.apply(session.RULES, node)
         return translated
     if kind == "DoStmt":
         return do_statement(fields)
@@ -99,7 +100,7 @@ def parse_query(text: str) -> ast.Query:
     return Translator(text).query(tree)
 
 
-def parse_expression(text: str) -> Any:
+def parse_expression(text: str) -> ast.Expression:
     """Parse the text of a stored expression. Raises SqlError."""
     prefix = "SELECT "
     fields = _only_statement(prefix + text)["SelectStmt"]

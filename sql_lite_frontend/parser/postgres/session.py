@@ -3,7 +3,7 @@
 Each translation returns the statement and its command tag.
 """
 
-from typing import Any
+from collections.abc import Callable
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_unless_plain
@@ -12,13 +12,16 @@ from argosy.sql.parser.postgres import dml
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, rule, strings, unsupported, unwrap
 from argosy.sql.parser.postgres.schema import databases
 from argosy.sql.parser.postgres.translator import Translator
+from argosy.sql.parser.statement import Statement, Tagged
 from argosy.sql.parser.utility import postgres_ast
 from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS, COLUMN_OPTIONS, TEXT_OPTIONS
 
-Translated = tuple[Any, str]
-
 _ENDINGS = {"COMMIT": "commit", "ROLLBACK": "rollback"}
-_SAVEPOINTS = {"SAVEPOINT": ast.Savepoint, "RELEASE": ast.Release, "ROLLBACK_TO": ast.RollbackTo}
+_SAVEPOINTS: dict[str, Callable[[str], Statement]] = {
+    "SAVEPOINT": ast.Savepoint,
+    "RELEASE": ast.Release,
+    "ROLLBACK_TO": ast.RollbackTo,
+}
 _NAME_LISTS = ("search_path", "temp_tablespaces")  # settings whose items are names, quoted where necessary
 # The bits of a DeclareCursorStmt's `options`.
 _BINARY, _SCROLL, _NO_SCROLL, _HOLD = 0x1, 0x2, 0x4, 0x20
@@ -65,7 +68,7 @@ def _is_on(option: Node | None) -> bool | None:
 # -- transactions and settings ----------------------------------------------------------------------------------------
 
 
-def _transaction(_: Translator, fields: Node) -> Translated:
+def _transaction(_: Translator, fields: Node) -> Tagged:
     """Translate transaction control. Every transaction is serializable, which satisfies each isolation level."""
     kind = fields["kind"].removeprefix("TRANS_STMT_")
     if kind in ("BEGIN", "START"):
@@ -78,7 +81,7 @@ def _transaction(_: Translator, fields: Node) -> Translated:
     raise unsupported("PREPARE TRANSACTION" if kind == "PREPARE" else kind.replace("_", " "))
 
 
-def _set(_: Translator, fields: Node) -> Translated:
+def _set(_: Translator, fields: Node) -> Tagged:
     kind, name, is_local = fields["kind"], fields.get("name", "").lower(), "is_local" in fields
     if kind in ("VAR_RESET", "VAR_RESET_ALL"):
         return ast.Reset(name), "RESET"
@@ -98,16 +101,16 @@ def _set(_: Translator, fields: Node) -> Translated:
     return ast.Set("default_transaction_read_only", "on" if read_only else "off", is_local), "SET"
 
 
-def _set_constraints(translator: Translator, fields: Node) -> Translated:
+def _set_constraints(translator: Translator, fields: Node) -> Tagged:
     names = tuple(translator.table_name(each).name for each in fields.get("constraints", ()))
     return ast.SetConstraints(names, "deferred" in fields), "SET CONSTRAINTS"
 
 
-def _show(_: Translator, fields: Node) -> Translated:
+def _show(_: Translator, fields: Node) -> Tagged:
     return ast.ShowSetting(fields["name"].lower()), "SHOW"
 
 
-def _discard(_: Translator, fields: Node) -> Translated:
+def _discard(_: Translator, fields: Node) -> Tagged:
     target = fields["target"].removeprefix("DISCARD_")
     return postgres_ast.Discard(target.lower()), f"DISCARD {target}"
 
@@ -115,7 +118,7 @@ def _discard(_: Translator, fields: Node) -> Translated:
 # -- cursors and prepared statements ----------------------------------------------------------------------------------
 
 
-def _declare(translator: Translator, fields: Node) -> Translated:
+def _declare(translator: Translator, fields: Node) -> Tagged:
     options, query = fields.get("options", 0), translator.query(fields["query"])
     if options & _SCROLL and options & _NO_SCROLL:
         raise SqlError("42601", "cannot specify both SCROLL and NO SCROLL")
@@ -124,29 +127,29 @@ def _declare(translator: Translator, fields: Node) -> Translated:
     return postgres_ast.DeclareCursor(fields["portalname"], query, hold, binary, scroll), "DECLARE CURSOR"
 
 
-def _fetch(_: Translator, fields: Node) -> Translated:
+def _fetch(_: Translator, fields: Node) -> Tagged:
     direction, is_move = fields["direction"].removeprefix("FETCH_").lower(), "ismove" in fields
     statement = postgres_ast.Fetch(fields["portalname"], direction, fields.get("howMany", 0), is_move)
     return statement, "MOVE" if is_move else "FETCH"
 
 
-def _close(_: Translator, fields: Node) -> Translated:
+def _close(_: Translator, fields: Node) -> Tagged:
     name = fields.get("portalname", "")
     return postgres_ast.CloseCursor(name), "CLOSE CURSOR" if name else "CLOSE CURSOR ALL"
 
 
-def _prepare(translator: Translator, fields: Node) -> Translated:
+def _prepare(translator: Translator, fields: Node) -> Tagged:
     types = tuple(translator.column_type(each) for each in fields.get("argtypes", ()))
     statement, tag = dml.main_statement(translator, fields["query"])
     count, translator.parameter_count = max(translator.parameter_count, len(types)), 0
     return postgres_ast.Prepare(fields["name"], types, statement, count, tag), "PREPARE"
 
 
-def _execute(translator: Translator, fields: Node) -> Translated:
+def _execute(translator: Translator, fields: Node) -> Tagged:
     return postgres_ast.Execute(fields["name"], translator.expressions(fields.get("params"))), "EXECUTE"
 
 
-def _deallocate(_: Translator, fields: Node) -> Translated:
+def _deallocate(_: Translator, fields: Node) -> Tagged:
     name = fields.get("name", "")
     return postgres_ast.Deallocate(name), "DEALLOCATE" if name else "DEALLOCATE ALL"
 
@@ -154,7 +157,7 @@ def _deallocate(_: Translator, fields: Node) -> Translated:
 # -- EXPLAIN, COPY and maintenance ------------------------------------------------------------------------------------
 
 
-def _explain(translator: Translator, fields: Node) -> Translated:
+def _explain(translator: Translator, fields: Node) -> Tagged:
     options = _options(fields.get("options"))
     chosen = "TEXT"
     for name, option in options.items():
@@ -167,7 +170,7 @@ def _explain(translator: Translator, fields: Node) -> Translated:
     return ast.Explain(statement, bool(_is_on(options.get("analyze"))), chosen == "JSON"), "EXPLAIN"
 
 
-def _copy(translator: Translator, fields: Node) -> Translated:
+def _copy(translator: Translator, fields: Node) -> Tagged:
     if "filename" in fields:
         raise unsupported("COPY with a file on the server", hint="use STDIN or STDOUT, or \\copy in psql")
     table = translator.table_name(fields["relation"]) if "relation" in fields else None
@@ -199,7 +202,7 @@ def _copy_option(name: str, value: Node | None, location: int) -> str | tuple[st
     raise SqlError("22023", f'argument to option "{name}" must be a list of column names', location)
 
 
-def _vacuum(translator: Translator, fields: Node) -> Translated:
+def _vacuum(translator: Translator, fields: Node) -> Tagged:
     """Translate VACUUM or ANALYZE. Old versions are collected and tables are sampled without being asked."""
     tables = tuple(translator.table_name(each["VacuumRelation"]["relation"]) for each in fields.get("rels", ()))
     if "is_vacuumcmd" in fields:
@@ -207,7 +210,7 @@ def _vacuum(translator: Translator, fields: Node) -> Translated:
     return postgres_ast.NoEffect(tables), "ANALYZE"
 
 
-def _lock(translator: Translator, fields: Node) -> Translated:
+def _lock(translator: Translator, fields: Node) -> Tagged:
     """Translate LOCK. Transactions are serializable without it."""
     tables = tuple(translator.table_name(each) for each in fields["relations"])
     return postgres_ast.NoEffect(tables, in_transaction=True), "LOCK TABLE"

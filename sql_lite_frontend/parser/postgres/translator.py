@@ -73,7 +73,7 @@ class Translator(ExpressionBudget):
             )
         return rule.translate(self, fields)
 
-    def expression(self, node: Node) -> Any:
+    def expression(self, node: Node) -> ast.Expression:
         """Translate an expression."""
         self._depth = depth = self._depth + 1
         if depth > self._max_depth:
@@ -81,7 +81,7 @@ class Translator(ExpressionBudget):
                 raise expression_too_deep(self.location(node))
             self._max_depth = depth
         self._node_count += 1
-        result = self.apply(_EXPRESSION_RULES, node)
+        result: ast.Expression = self.apply(_EXPRESSION_RULES, node)
         self._depth = depth - 1
         return result
 

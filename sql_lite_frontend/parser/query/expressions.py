@@ -1,12 +1,11 @@
 """Conversion of window calls, row values, ANY and ALL from sqlglot to the AST."""
 
-from typing import Any
-
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import ROW_VALUES_MAX
 from argosy.sql.parser import ast
 from argosy.sql.parser.expression import (
+    COMPARISONS,
     ExpressionParser,
     check_args,
     exp,
@@ -14,10 +13,9 @@ from argosy.sql.parser.expression import (
     parse_identifier,
     unsupported,
 )
-from argosy.sql.parser.query.lowering import quantified, subquery_columns
+from argosy.sql.parser.query.lowering import quantified, scalar_query, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
-COMPARISONS = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
 ROW_COMPARISONS = COMPARISONS | dict.fromkeys((exp.NullSafeEQ, exp.NullSafeNEQ), "distinct_from")
 DIRECTIONS = {"PRECEDING": -1, "FOLLOWING": 1}
 
@@ -25,7 +23,7 @@ DIRECTIONS = {"PRECEDING": -1, "FOLLOWING": 1}
 class QueryExpressionParser(ExpressionParser):
     """A converter that also accepts the expressions which involve several rows or columns."""
 
-    def _parse_node(self, parsed: Any) -> Any:
+    def _parse_node(self, parsed: exp.Expr) -> ast.Expression:
         kind = type(parsed)
         if kind in COMPARISONS and (quantifier := _quantifier(parsed.expression)) is not None:
             return self._quantified(parsed, *quantifier)
@@ -46,7 +44,7 @@ class QueryExpressionParser(ExpressionParser):
 
     # -- row values ---------------------------------------------------------------------------------------------------
 
-    def _row(self, parsed: Any, width: int, copies: int) -> tuple[Any, ...]:
+    def _row(self, parsed: exp.Expr, width: int, copies: int) -> tuple[ast.Expression, ...]:
         """Convert a row value or a subquery of `width` columns, each of which the caller uses `copies` times."""
         while isinstance(parsed, exp.Paren):
             parsed = parsed.this
@@ -56,10 +54,11 @@ class QueryExpressionParser(ExpressionParser):
             return tuple(
                 self._parse_repeated(each, copies) for each in (parsed.expressions if _width(parsed) else (parsed,))
             )
-        query = self._parse_repeated(parsed, copies * width).query
-        return subquery_columns(query, width, location_of(parsed), Dialect.ARGOSY)
+        return subquery_columns(
+            scalar_query(self._parse_repeated(parsed, copies * width)), width, location_of(parsed), Dialect.ARGOSY
+        )
 
-    def _row_in(self, parsed: Any) -> Any:
+    def _row_in(self, parsed: exp.Expr) -> ast.Expression:
         check_args(parsed, "IN", "this", "expressions", "query")
         query, items, width = parsed.args.get("query"), parsed.expressions, _width(parsed.this)
         if len(items) == 1 and isinstance(items[0], exp.Query | exp.Values):
@@ -70,7 +69,7 @@ class QueryExpressionParser(ExpressionParser):
         row = self._row(parsed.this, width, len(items) + 1)
         return row_in_list(row, [self._row(each, width, 2) for each in items], location_of(parsed))
 
-    def _row_between(self, parsed: Any) -> ast.Call:
+    def _row_between(self, parsed: exp.Expr) -> ast.Call:
         check_args(parsed, "BETWEEN", "this", "low", "high")
         width, location = _width(parsed.this), location_of(parsed)
         row = self._row(parsed.this, width, 4)
@@ -78,7 +77,7 @@ class QueryExpressionParser(ExpressionParser):
         high = compare_rows("<=", row, self._row(parsed.args["high"], width, 2), location)
         return ast.Call("and", (low, high), location)
 
-    def _quantified(self, parsed: Any, is_all: bool, query: Any) -> Any:
+    def _quantified(self, parsed: exp.Expr, is_all: bool, query: exp.Expr) -> ast.Expression:
         width = _width(parsed.this)
         test = self._row(parsed.this, width, 1) if width else self.parse(parsed.this)
         operator, location = COMPARISONS[type(parsed)], location_of(parsed)
@@ -86,7 +85,7 @@ class QueryExpressionParser(ExpressionParser):
 
     # -- windows ------------------------------------------------------------------------------------------------------
 
-    def _window_call(self, parsed: Any) -> ast.WindowCall:
+    def _window_call(self, parsed: exp.Expr) -> ast.WindowCall:
         if parsed.args.get("over") != "OVER":
             raise unsupported(parsed, str(parsed.args.get("over")))
         call = self.parse(parsed.this)
@@ -94,7 +93,7 @@ class QueryExpressionParser(ExpressionParser):
             raise SqlError("42809", "OVER can only follow a window or aggregate function", location_of(parsed))
         return ast.WindowCall(call, self.parse_window(parsed), location_of(parsed))
 
-    def parse_window(self, parsed: Any) -> ast.Window:
+    def parse_window(self, parsed: exp.Expr) -> ast.Window:
         """Convert the window after OVER or in a WINDOW clause."""
         check_args(parsed, "a window", "this", "partition_by", "order", "spec", "alias", "over")
         base, spec = parsed.args.get("alias"), parsed.args.get("spec")
@@ -106,21 +105,22 @@ class QueryExpressionParser(ExpressionParser):
             location_of(parsed),
         )
 
-    def _frame(self, parsed: Any, location: int) -> ast.Frame:
+    def _frame(self, parsed: exp.Expr, location: int) -> ast.Frame:
         args = parsed.args
         start = self._frame_bound(args.get("start"), args.get("start_side"), location)
         end = self._frame_bound(args["end"], args.get("end_side"), location) if args.get("end") else ast.FrameBound(0)
         exclude = "" if args.get("exclude") is None else str(args["exclude"].name).lower()
         return ast.Frame(str(args["kind"]).lower(), start, end, "" if exclude == "no others" else exclude)
 
-    def _frame_bound(self, value: Any, side: str | None, location: int) -> ast.FrameBound:
-        word = value if isinstance(value, str) else ""
-        if value is None or (side is None) is not (word == "CURRENT ROW"):
+    def _frame_bound(self, value: exp.Expr | str | None, side: str | None, location: int) -> ast.FrameBound:
+        if value is None or (side is None) is not (value == "CURRENT ROW"):
             message = "a frame bound must be CURRENT ROW, or an offset or UNBOUNDED followed by PRECEDING or FOLLOWING"
             raise SqlError("42601", message, location)
-        return ast.FrameBound(0 if side is None else DIRECTIONS[side.upper()], None if word else self.parse(value))
+        return ast.FrameBound(
+            0 if side is None else DIRECTIONS[side.upper()], None if isinstance(value, str) else self.parse(value)
+        )
 
-    def parse_order_by(self, parsed: Any) -> tuple[ast.OrderByItem, ...]:
+    def parse_order_by(self, parsed: exp.Expr | None) -> tuple[ast.OrderByItem, ...]:
         """Convert an optional ORDER BY clause."""
         if parsed is None:
             return ()
@@ -134,11 +134,11 @@ class QueryExpressionParser(ExpressionParser):
         return tuple(items)
 
 
-def _negated(condition: Any) -> ast.Call:
+def _negated(condition: ast.Expression) -> ast.Call:
     return ast.Call("not", (condition,), condition.location)
 
 
-def _width(parsed: Any) -> int:
+def _width(parsed: exp.Expr) -> int:
     """Return the number of values in `(a, b)` or `ROW(a, b)`, or 0 for any other expression."""
     while isinstance(parsed, exp.Paren):
         parsed = parsed.this
@@ -146,7 +146,7 @@ def _width(parsed: Any) -> int:
     return len(parsed.expressions) if is_row else 0
 
 
-def _quantifier(parsed: Any) -> tuple[bool, Any] | None:
+def _quantifier(parsed: exp.Expr) -> tuple[bool, exp.Expr] | None:
     """Return whether the quantifier is ALL, and its query, or None if `parsed` is not ANY, SOME or ALL of a query."""
     if isinstance(parsed, exp.Any | exp.All):
         is_all, operands = isinstance(parsed, exp.All), [parsed.this]

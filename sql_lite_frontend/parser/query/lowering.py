@@ -4,7 +4,6 @@ An aggregate takes one value per row and skips NULL. Calls that have two inputs 
 """
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
@@ -31,7 +30,14 @@ def check_collation(name: str, location: int) -> None:
         raise SqlError("0A000", f"COLLATE {name[:40]} is not supported here", location, hint)
 
 
-def quantified(operator: str, is_all: bool, test: Any, query: ast.Query, location: int, dialect: Dialect) -> Any:
+def quantified(
+    operator: str,
+    is_all: bool,
+    test: ast.Expression | tuple[ast.Expression, ...],
+    query: ast.Query,
+    location: int,
+    dialect: Dialect,
+) -> ast.Expression:
     """Return a comparison with ANY or ALL of a query. `x < ALL (q)` is `NOT x >= ANY (q)`, and `= ANY` is IN."""
     operator = NEGATED[operator] if is_all else operator
     if isinstance(test, tuple) and operator != "=":
@@ -41,6 +47,12 @@ def quantified(operator: str, is_all: bool, test: Any, query: ast.Query, locatio
     return ast.Call("not", (comparison,), location, dialect=dialect) if is_all else comparison
 
 
+def scalar_query(subquery: ast.Expression) -> ast.Query:
+    """Return the query of an expression that was written as a query in parentheses."""
+    assert isinstance(subquery, ast.Subquery), "a query in parentheses converts to a Subquery"
+    return subquery.query
+
+
 def subquery_columns(query: ast.Query, width: int, location: int, dialect: Dialect) -> tuple[ast.Subquery, ...]:
     """Return an expression for each column of a subquery that stands for a row value."""
     return tuple(
@@ -48,7 +60,9 @@ def subquery_columns(query: ast.Query, width: int, location: int, dialect: Diale
     )
 
 
-def single_input(name: str, arguments: tuple[Any, ...], location: int, dialect: Dialect) -> tuple[Any, ...]:
+def single_input(
+    name: str, arguments: tuple[ast.Expression, ...], location: int, dialect: Dialect
+) -> tuple[ast.Expression, ...]:
     """Return the arguments of a call, combined into one if it is an aggregate that needs that. Raises 42883."""
     if name in JSON_ARRAY_AGGREGATES:
         combiner, count = "json_element", 1
@@ -61,12 +75,12 @@ def single_input(name: str, arguments: tuple[Any, ...], location: int, dialect: 
     return (ast.Call(combiner, arguments, location, dialect=dialect),)
 
 
-def filtered(call: ast.Call, condition: Any) -> ast.Call:
+def filtered(call: ast.Call, condition: ast.Expression) -> ast.Call:
     """Rewrite `f(x) FILTER (WHERE c)` as `f(CASE WHEN c THEN x END)`."""
     first, *rest = call.arguments
     value = ast.Constant(1, Type.INTEGER, call.location) if isinstance(first, ast.Star) and not first.table else first
     if call.name == "array_agg":  # It keeps NULL, so its binder applies the condition.
-        name, parts = "filter", tuple[Any, ...]((condition, value))
+        name, parts = "filter", tuple[ast.Expression, ...]((condition, value))
     else:
         name, parts = "case", (condition, value, ast.Constant(None, Type.NULL))
     return replace(call, arguments=(ast.Call(name, parts, call.location, dialect=call.dialect), *rest))

@@ -1,7 +1,6 @@
 """The form of a recursive WITH query: queries that give the first rows, then queries that read the latest ones."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
@@ -34,7 +33,7 @@ def recursive_query(name: str, columns: tuple[str, ...], body: ast.Query, uses: 
     )
 
 
-def _direct_uses(node: Any, name: str) -> int:
+def _direct_uses(node: ast.Query | ast.FromItem | None, name: str) -> int:
     """Count the references to the work table in FROM, including those in its subqueries."""
     match node:
         case ast.WorkTable():

@@ -6,7 +6,6 @@ can serve. Each item appears at most twice.
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
@@ -14,8 +13,12 @@ from argosy.sql.parser import ast
 
 
 def compare_rows(
-    operator: str, left: Sequence[Any], right: Sequence[Any], location: int, dialect: Dialect = Dialect.ARGOSY
-) -> Any:
+    operator: str,
+    left: Sequence[ast.Expression],
+    right: Sequence[ast.Expression],
+    location: int,
+    dialect: Dialect = Dialect.ARGOSY,
+) -> ast.Expression:
     """Return the comparison of two rows. `operator` may also be `distinct_from`. Raises 42601."""
     if len(left) != len(right):
         raise SqlError("42601", f"cannot compare rows with {len(left)} and {len(right)} values", location)
@@ -32,8 +35,11 @@ def compare_rows(
 
 
 def row_in_list(
-    row: Sequence[Any], candidates: Sequence[Sequence[Any]], location: int, dialect: Dialect = Dialect.ARGOSY
-) -> Any:
+    row: Sequence[ast.Expression],
+    candidates: Sequence[Sequence[ast.Expression]],
+    location: int,
+    dialect: Dialect = Dialect.ARGOSY,
+) -> ast.Expression:
     """Return `row IN (candidates)`, in which `row` appears once more than there are candidates. Raises 42601."""
     call = partial(ast.Call, dialect=dialect)
     if not candidates:

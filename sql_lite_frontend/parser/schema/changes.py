@@ -1,7 +1,6 @@
 """The AST of schema changes other than CREATE TABLE and the statements on sequences."""
 
 from dataclasses import dataclass
-from typing import Any
 
 from argosy.sql.parser import ast
 
@@ -10,7 +9,7 @@ from argosy.sql.parser import ast
 class SourceExpression:
     """An expression together with its source text, which is what the catalog stores."""
 
-    node: Any
+    node: ast.Expression
     text: str
     location: int = -1
 
@@ -109,7 +108,7 @@ class Comment:
     kind: str
     target: ast.TableName
     member: ast.Column | None
-    text: Any  # a constant expression
+    text: ast.Expression  # a constant expression
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,7 +184,7 @@ class SetType:
 
     column: ast.Column
     definition: ast.ColumnDef
-    using: Any | None = None
+    using: ast.Expression | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,13 +207,19 @@ class Rename:
     name: ast.Column
 
 
+Action = (
+    Add | AdoptIndex | SetDeferrable | SetTriggers | DropMember | Validate | SetDefault | SetNotNull | SetType
+    | SetIdentity | Rename
+)  # fmt: skip
+
+
 @dataclass(frozen=True, slots=True)
 class Alter:
     """An ALTER statement. `kind` is `table`, `view` or `index`. Actions without any effect are left out."""
 
     kind: str
     target: ast.TableName
-    actions: tuple[Any, ...]
+    actions: tuple[Action, ...]
     if_exists: bool = False
 
 

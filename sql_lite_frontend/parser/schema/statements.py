@@ -1,20 +1,20 @@
 """The entry point for schema changes, and the parsing of the short ones."""
 
 from collections.abc import Callable
-from typing import Any
 
 from argosy.sql.base.enums import ENUM_SPELLING
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
+from argosy.sql.parser.conversion import exp
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.alter_table import parse_alter, read_cascade
 from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
 from argosy.sql.parser.schema.types import TypeChange, parse_create_enum, parse_drop_enum
-from argosy.sql.parser.stored import parse_postgres_source, postgres_source
+from argosy.sql.parser.stored import parse_postgres_query, postgres_source
 from argosy.sql.parser.tokens import TokenReader
 
 SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT")
-ConvertQuery = Callable[[Any], Any]  # converts sqlglot's tree of a statement to the AST
+ConvertQuery = Callable[[exp.Expr], ast.Query | ast.Write]  # converts sqlglot's tree of a statement to the AST
 
 
 def parse_schema_change(reader: TokenReader, convert: ConvertQuery) -> changes.SchemaChange | TypeChange:
@@ -74,7 +74,7 @@ def _create_view(reader: TokenReader, convert: ConvertQuery, replace: bool) -> c
         source = postgres_source(reader.parse("disjunction")[1])
         if source is None:
             raise reader.error("expected one string with a query in PostgreSQL's dialect")
-        query = parse_postgres_source(source, is_query=True)
+        query = parse_postgres_query(source)
     else:
         query = _query(reader, convert, None)
     return changes.CreateView(name, columns, query, reader.text_since(start), replace, if_not_exists)

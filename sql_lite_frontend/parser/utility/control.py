@@ -1,10 +1,10 @@
 """Parsing of transaction control, savepoints and settings."""
 
 from collections.abc import Callable
-from typing import Any
 
 from argosy.sql.base.settings import SETTINGS
 from argosy.sql.parser import ast
+from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.tokens import TokenReader
 
 ISOLATION_LEVELS = ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED")
@@ -17,7 +17,7 @@ SETTING_PHRASES = {
 }
 
 
-def parse_control(reader: TokenReader) -> Any | None:
+def parse_control(reader: TokenReader) -> Statement | None:
     """Parse a statement of this module, or return None if it is another."""
     read = _READERS.get(reader.peek())
     statement = None if read is None else read(reader)
@@ -147,7 +147,7 @@ def _pragma(reader: TokenReader) -> ast.Pragma | ast.ForeignKeyCheck:
     return ast.Pragma(name, value, location)
 
 
-_READERS: dict[str, Callable[[TokenReader], Any]] = {
+_READERS: dict[str, Callable[[TokenReader], Statement | None]] = {
     **dict.fromkeys(("BEGIN", "START"), _begin),
     **dict.fromkeys(("COMMIT", "END", "ROLLBACK", "ABORT"), _end),
     "SAVEPOINT": _savepoint,

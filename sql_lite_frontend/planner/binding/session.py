@@ -2,9 +2,10 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.environment import Environment
@@ -50,18 +51,18 @@ def bind_session_function(args: Arguments, site: Site) -> Expression:
     return Operation(name, (environment, *arguments), signature.result, nullable, call, volatile=volatile)
 
 
-def _session(name: str, environment: Environment) -> Callable[..., Any]:
+def _session(name: str, environment: Environment) -> Callable[..., Value]:
     if environment.session is None:  # This is a default that an action or a schema change evaluates.
         raise SqlError("0A000", f"{name} is not supported in a default that this statement would evaluate")
     return environment.session
 
 
-def call_session(name: str, environment: Environment, *values: Any) -> Any:
+def call_session(name: str, environment: Environment, *values: Value) -> Value:
     """Evaluate a call in the session."""
     return _session(name, environment)(name, *values)
 
 
-def call_system_function(name: str, strict_count: int, environment: Environment, *values: Any) -> Any:
+def call_system_function(name: str, strict_count: int, environment: Environment, *values: Value) -> Value:
     """Evaluate a system function in the session. It is NULL if one of the first `strict_count` values is."""
     session = _session(name, environment)
     return None if None in values[:strict_count] else session("system_function", name, *values)

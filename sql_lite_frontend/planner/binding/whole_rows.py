@@ -1,6 +1,6 @@
 """Binding of a table's whole row, or of a row value, as a JSON object. The engine has no composite type."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -34,15 +34,17 @@ def bind_whole_row(node: ast.WholeRow, binder: "Binder") -> Expression:
         for each in fields
     ]
     row = _json_object([each.name for each in fields], columns, binder, location)
-    if table not in scope.padded or not columns:
-        return row
-    # The padding of an outer join becomes NULL. It cannot be distinguished from a real row of NULLs.
-    nulls = tuple(Operation("is_null", (binder.bind(each),), Type.BOOLEAN, False) for each in columns)
+    return _unless_padding(row, map(binder.bind, columns)) if table in scope.padded and columns else row
+
+
+def _unless_padding(row: Expression, columns: Iterable[Expression]) -> Expression:
+    """Return `row`, or NULL for the padding of an outer join, which cannot be distinguished from a row of NULLs."""
+    nulls = tuple(Operation("is_null", (each,), Type.BOOLEAN, False) for each in columns)
     is_padding = Operation("and", nulls, Type.BOOLEAN, False) if len(nulls) > 1 else nulls[0]
     return Operation("case", (is_padding, Constant(None, Type.JSON), row), Type.JSON, True)
 
 
-def _json_object(names: Sequence[str], values: Sequence[object], binder: "Binder", location: int) -> Expression:
+def _json_object(names: Sequence[str], values: Sequence[ast.Expression], binder: "Binder", location: int) -> Expression:
     keys = Constant("\0".join(map(json_text.quote, names)), Type.TEXT)  # A quoted name has no NUL.
     members = (binder.bind(ast.Call("json_element", (each,), location, dialect=Dialect.POSTGRES)) for each in values)
     return Operation("row_to_json", (keys, *members), Type.JSON, False, partial(_assemble, keys.value.split("\0")))

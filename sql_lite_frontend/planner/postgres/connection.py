@@ -1,9 +1,9 @@
 """The functions that a connection executes (sql_lite_frontend/postgres/calls.py): sleeps, locks and `set_config`."""
 
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.functions.registry import Function, in_postgres
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.session import call_session
@@ -23,7 +23,7 @@ def _in_session(name: str, arguments: str, result: str, strict: bool = True) -> 
     return in_postgres(name, arguments, result, compute, strict=strict, volatile=True, context="session")
 
 
-def _refuse_signal(name: str, *_: Any) -> bool:
+def _refuse_signal(name: str, *_: Value) -> bool:
     raise SqlError("0A000", f"{name} is not supported", hint="cancel or close the connection from its client")
 
 

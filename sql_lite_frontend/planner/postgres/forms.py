@@ -19,7 +19,7 @@ from argosy.sql.functions.library import json_values, text
 from argosy.sql.functions.postgres import documents, strings
 from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.parser import ast
-from argosy.sql.parser.stored import parse_postgres_source
+from argosy.sql.parser.stored import parse_postgres_expression
 from argosy.sql.planner.binding.clock import CLOCK_KEYWORDS, bind_clock, transaction_time
 from argosy.sql.planner.binding.coercion import strict
 from argosy.sql.planner.binding.registry import Arguments, form
@@ -122,7 +122,7 @@ def _input_is_valid(args: Arguments, site: Site) -> Expression | None:
         return None
     if not isinstance(args[1], Constant) or args[1].value is None:
         raise SqlError("0A000", "pg_input_is_valid needs its type as a literal", site.location)
-    cast = parse_postgres_source(f"NULL::{args[1].value}", is_query=False)
+    cast = parse_postgres_expression(f"NULL::{args[1].value}")
     if not isinstance(cast, ast.Cast) or not isinstance(cast.argument, ast.Constant):
         raise SqlError("42601", f'invalid type name "{args[1].value[:80]}"', site.location)
     if is_reference(cast.declared):

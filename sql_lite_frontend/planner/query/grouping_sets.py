@@ -35,7 +35,7 @@ class GroupingSets:
             raise SqlError("42803", "the arguments of GROUPING must be keys of GROUP BY", node.location)
         return self.calls.setdefault(arguments, Field("grouping", Type.INTEGER, False, declared="INT4"))
 
-    def expand(self, full: plan.GroupBy, sets: Sequence[Sequence[Expression]]) -> Any:
+    def expand(self, full: plan.GroupBy, sets: Sequence[Sequence[Expression]]) -> plan.Node:
         """Return the rows of all sets, with the fields of `full` and then those of the GROUPING calls."""
         fields = (*full.fields, *self.calls.values())
         if len(sets) == 1 or not plan.is_volatile(full):

@@ -7,7 +7,7 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Expression, Field, is_literal, substitute
+from argosy.sql.expression.nodes import Expression, Field, Parameter, is_literal, substitute
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
@@ -49,7 +49,7 @@ def _with_subqueries(context: PlanContext, values: plan.Values, clause: ClauseBi
     source = clause.attach_applies(plan.Values((), ((),)))
     if not source.fields:
         return values
-    parameters = {each: context.new_parameter(each, each.name) for each in source.fields}
+    parameters: dict[Expression, Parameter] = {each: context.new_parameter(each, each.name) for each in source.fields}
     rows = tuple(tuple(substitute(cell, parameters.get) for cell in row) for row in values.rows)
     positions = tuple(each.position for each in parameters.values())
     joined = plan.Lateral(source, replace(values, rows=rows), source.fields, positions, False)
@@ -134,7 +134,7 @@ def _set_operation_node(operator: str, all_rows: bool, left: Any, right: Any) ->
     return plan.SetOperation(operator, all_rows, left, right, fields)
 
 
-def balanced_union(operands: Sequence[Any]) -> Any:
+def balanced_union(operands: Sequence[plan.Node]) -> plan.Node:
     """Combine the operands with UNION ALL in a balanced tree, which keeps the plan shallow."""
     if len(operands) == 1:
         return operands[0]

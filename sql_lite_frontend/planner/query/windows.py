@@ -102,7 +102,7 @@ class WindowPlanner:
         self.results.append(field)
         return field
 
-    def attach(self, source: Any, rebind: Callable[[Expression], Expression]) -> Any:
+    def attach(self, source: plan.Node, rebind: Callable[[Expression], Expression]) -> plan.Node:
         """Return `source` with the results of all calls. `rebind` rewrites each input over the fields of `source`."""
         if not self._windows:
             return source

@@ -5,7 +5,6 @@ times is evaluated once, before the statement. One that is read once stays lazy,
 """
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
@@ -47,8 +46,7 @@ def plan_with_query(
 
 def _fenced(query: QueryPlan) -> QueryPlan:
     """Return the query below an empty LIMIT, through which the optimizer moves no condition."""
-    root: Any = plan.Limit(query.root, None, None)
-    return replace(query, root=root)
+    return replace(query, root=plan.Limit(query.root, None, None))
 
 
 def _read_shared(init_plan: plan.InitPlan, names: tuple[str, ...]) -> QueryPlan:

@@ -6,7 +6,6 @@ condition moves into it, where it can narrow a scan.
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
@@ -36,7 +35,12 @@ class LateralScope(OuterScope):
         return None if further is None else FurtherScope(self, further)
 
     def join(
-        self, left: Any, right: Any, join: ast.Join, condition: Expression | None, applies: Sequence[plan.Apply]
+        self,
+        left: plan.Node,
+        right: plan.Node,
+        join: ast.Join,
+        condition: Expression | None,
+        applies: Sequence[plan.Apply],
     ) -> plan.Lateral:
         """Return the plan of the join. `applies` are the correlated subqueries of `condition`. Raises 42P10."""
         if join.kind not in ("inner", "left"):

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression import nodes
@@ -39,7 +38,7 @@ class SetPlanner:
         """The fields of those calls."""
         return [each for call in self._pending for each in call.fields]
 
-    def bind(self, node: Any, clause: ClauseBinder) -> Expression | None:
+    def bind(self, node: ast.Expression, clause: ClauseBinder) -> Expression | None:
         """Register a set-returning call and return its value. Returns None for any other node."""
         if clause is not self.clause or type(node) is not ast.Call:
             return None
@@ -72,7 +71,7 @@ class SetPlanner:
             return False
         return bool(self._pending) and nodes.referenced_fields(*order).keys().isdisjoint(self.results)
 
-    def attach(self, source: Any) -> Any:
+    def attach(self, source: plan.Node) -> plan.Node:
         """Return `source` with the results of the new calls."""
         for level in sorted({self.levels[each.fields[0]] for each in self._pending}):
             source = plan.ProjectSet(
@@ -88,7 +87,9 @@ def misplaced(site: Site) -> SqlError:
     return SqlError("0A000", f"set-returning function {site.name} is not allowed here", site.location, hint)
 
 
-def distinct_on(source: Any, order: Sequence[Expression], items: Sequence[ast.OrderByItem], count: int) -> Any:
+def distinct_on(
+    source: plan.Node, order: Sequence[Expression], items: Sequence[ast.OrderByItem], count: int
+) -> plan.Node:
     """Sort `source`, and keep the first of the rows that agree in the first `count` sort keys."""
     order = list(map(sort_value, order, items))
     fields = tuple(output_field(each, "order") for each in order)
@@ -99,7 +100,7 @@ def distinct_on(source: Any, order: Sequence[Expression], items: Sequence[ast.Or
     return plan.DistinctOn(plan.Sort(rows, keys), fields[:count])
 
 
-def _calls_in(node: Any) -> Iterator[ast.Call]:
+def _calls_in(node: ast.Call) -> Iterator[ast.Call]:
     """Yield the calls of an expression, except those inside a further CASE or COALESCE, which is checked by itself."""
     for each in node.arguments:
         while isinstance(each, ast.Cast):

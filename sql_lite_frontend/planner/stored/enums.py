@@ -24,7 +24,7 @@ def find_enum(declared: str, enums: Iterable[EnumType]) -> EnumType:
 
 def references_in(node: Any) -> list[str]:
     """Return the references in the casts and the column definitions of an AST."""
-    typed = (*find_nodes(node, ast.Cast), *find_nodes(node, ast.ColumnDef))
+    typed: tuple[ast.Cast | ast.ColumnDef, ...] = (*find_nodes(node, ast.Cast), *find_nodes(node, ast.ColumnDef))
     return [each.declared for each in typed if is_reference(each.declared)]
 
 

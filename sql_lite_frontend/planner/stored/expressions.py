@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Any
 
 from argosy.sql.expression.nodes import Field
+from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
-from argosy.sql.parser.stored import parse_postgres_source, postgres_source
+from argosy.sql.parser.stored import parse_postgres_expression, postgres_source
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 
 PARSE_CACHE_SIZE = 512
@@ -15,11 +15,13 @@ EXPRESSION_PREFIX = "SELECT "
 
 
 @lru_cache(PARSE_CACHE_SIZE)
-def parse_stored_expression(text: str) -> Any:
+def parse_stored_expression(text: str) -> ast.Expression:
     """Return the AST of an expression's stored text, which is in either dialect."""
     if (source := postgres_source(text)) is not None:
-        return parse_postgres_source(source, is_query=False)
-    return parse(EXPRESSION_PREFIX + text).statement.outputs[0].expression
+        return parse_postgres_expression(source)
+    select = parse(EXPRESSION_PREFIX + text).statement
+    assert isinstance(select, ast.Select), "the text was an expression when it was stored"
+    return select.outputs[0].expression
 
 
 def row_binder(fields: Sequence[Field]) -> Binder:

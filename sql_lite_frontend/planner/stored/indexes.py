@@ -4,10 +4,10 @@ The text never qualifies a column, so it can be bound to the fields of a table u
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
 from argosy.sql.expression.nodes import Expression, Field, split_conjuncts
+from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
@@ -34,7 +34,7 @@ def key_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, 
     )
 
 
-def inferred_indexes(table: Table, target: Sequence[Any], where: Any | None) -> tuple[Index, ...]:
+def inferred_indexes(table: Table, target: Sequence[ast.Expression], where: ast.Expression | None) -> tuple[Index, ...]:
     """Return the unique indexes on exactly the columns and expressions of a conflict target.
 
     A partial index qualifies only if `where` includes all terms of its predicate.

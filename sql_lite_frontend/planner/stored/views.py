@@ -3,38 +3,42 @@
 from collections.abc import Callable, Mapping
 from dataclasses import fields, is_dataclass, replace
 from functools import lru_cache
-from typing import Any
+from typing import TypeVar, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import QUERY_DEPTH_MAX
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
-from argosy.sql.parser.stored import parse_postgres_source, postgres_source
+from argosy.sql.parser.stored import parse_postgres_query, postgres_source
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX, row_key_sequence, row_key_view, sequence_view
 from argosy.sql.storage.catalog import Schema, View
 from argosy.txn.client.transaction import KvTransaction
 
+T = TypeVar("T")
 VIEWS_PER_STATEMENT_MAX = 256  # counting each use, also by other views
 
 
 @lru_cache(PARSE_CACHE_SIZE)
-def parse_view_query(text: str) -> Any:
+def parse_view_query(text: str) -> ast.Query:
     """Return the AST of a view's query, which is in either dialect."""
-    source = postgres_source(text)
-    return parse(text).statement if source is None else parse_postgres_source(source, is_query=True)
+    if (source := postgres_source(text)) is not None:
+        return parse_postgres_query(source)
+    query = parse(text).statement
+    assert isinstance(query, ast.Query), "the text was a query when it was stored"
+    return query
 
 
-def rewrite(node: Any, replacer: Callable[[Any], Any]) -> Any:
+def rewrite(node: T, replacer: Callable[[object], object]) -> T:
     """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity.
 
     A part that appears several times has one replacement, because the binder recognizes copies by their identity.
     """
-    replacements: dict[int, Any] = {}
+    replacements: dict[int, object] = {}
 
-    def visit(node: Any) -> Any:
+    def visit(node: object) -> object:
         if isinstance(node, tuple):
             items = tuple(map(visit, node))
             return node if all(new is old for new, old in zip(items, node, strict=True)) else items
@@ -46,31 +50,33 @@ def rewrite(node: Any, replacer: Callable[[Any], Any]) -> Any:
             replacement = replace(node, **changed) if changed else node
         return node if replacement is node else replacements.setdefault(id(node), replacement)
 
-    return visit(node)
+    return cast(T, visit(node))  # A replacement must be valid in the place of the part that it replaces.
 
 
-def find_nodes(node: Any, kind: type) -> list[Any]:
+def find_nodes(node: object, kind: type[T]) -> list[T]:
     """Return the parts of an AST that have this type."""
-    found: list[Any] = []
+    found: list[T] = []
     rewrite(node, lambda each: found.append(each) if isinstance(each, kind) else None)
     return found
 
 
-def expand_views(statement: Any, views: Mapping[str, View]) -> Any:
+def expand_views(statement: T, views: Mapping[str, View]) -> T:
     """Return the statement with subqueries in place of `views`, which must include the views that those read.
 
     Raises 42809 if the statement writes to a view, and 54001 if it reads too many.
     """
     parts = (
-        (statement.statement, *dict(statement.writes).values()) if type(statement) is ast.WithWrites else (statement,)
+        (statement.statement, *dict(statement.writes).values())
+        if isinstance(statement, ast.WithWrites)
+        else (statement,)
     )
     for each in parts:
-        if isinstance(each, ast.Insert | ast.Update | ast.Delete) and each.table.name in views:
+        if isinstance(each, ast.Write) and each.table.name in views:
             message = f"cannot write to view {each.table.name}"
             raise SqlError("42809", message, each.table.location, "write to the tables that it reads")
     count = 0
 
-    def expand(node: Any, depth: int, location: int) -> ast.DerivedTable | None:
+    def expand(node: object, depth: int, location: int) -> ast.DerivedTable | None:
         nonlocal count
         if not isinstance(node, ast.TableName) or node.name not in views:
             return None
@@ -84,7 +90,7 @@ def expand_views(statement: Any, views: Mapping[str, View]) -> Any:
     return rewrite(statement, lambda each: expand(each, 0, -1))
 
 
-def load_views(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[dict[str, View]]:
+def load_views(statement: object, schema: Schema, transaction: KvTransaction) -> Coro[dict[str, View]]:
     """Return the views that a statement names, and those that they read in turn.
 
     In PostgreSQL's dialect, a sequence is read as a view.

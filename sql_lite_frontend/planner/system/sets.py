@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.names import KEYWORDS
 from argosy.sql.planner.binding.registry import Arguments
 from argosy.sql.planner.binding.session import call_system_function
@@ -20,16 +20,16 @@ _CATEGORIES = {
 }
 
 
-def _keywords() -> Iterator[tuple[Any, ...]]:
+def _keywords() -> Iterator[Row]:
     return ((word, category, _CATEGORIES[category]) for word, category in sorted(KEYWORDS.items()))
 
 
-def _options(options: Array) -> Iterator[tuple[Any, ...]]:
+def _options(options: Array) -> Iterator[Row]:
     for name, separator, value in (each.partition("=") for each in options.items if each is not None):
         yield name, value if separator else None
 
 
-def _no_rows(_: Any) -> Iterator[tuple[Any, ...]]:
+def _no_rows(_: Value) -> Iterator[Row]:
     return iter(())
 
 

@@ -5,16 +5,18 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.postgres.types import named_type, pg_type_of
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.blocks import Block, Statement, column_references
+from argosy.sql.parser.postgres.blocks import column_references
 from argosy.sql.parser.postgres.script import PostgresStatement
 from argosy.sql.parser.utility import postgres_ast
+from argosy.sql.parser.utility.block_ast import Block, SqlStep
 from argosy.sql.postgres.cursors import Cursor
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.statements import TEXT, describe_plan, undescribed
@@ -25,14 +27,13 @@ BOOL, INT4 = named_type("bool").info, named_type("int4").info
 STATEMENT_CHARS_MAX = 256 << 10  # These statements are parsed on the event loop.
 VARIABLES_MAX = 256
 _SESSION_STATEMENTS = ast.TransactionStmt | ast.SubtransactionStmt | ast.SettingStmt | Block
-Row = tuple[Any, ...]
 Reference = tuple[int, int, tuple[str, ...]]  # the start, the end and the parts of a name
 
 
-class Value(NamedTuple):
+class TypedValue(NamedTuple):
     """A value, which may be None, with its type."""
 
-    datum: Any
+    datum: Value
     type: TypeInfo
 
 
@@ -41,7 +42,7 @@ class Variable:
     """A variable with its type as written. A record holds the values of its fields, by name."""
 
     type: str
-    value: Value | dict[str, Value]
+    value: TypedValue | dict[str, TypedValue]
 
     @property
     def is_record(self) -> bool:
@@ -90,7 +91,7 @@ class Evaluator:
             raise SqlError("42601", f'"{name}" is not a known variable')
         return self.variables[name]
 
-    def store(self, variable: Variable, value: Value) -> Coro[None]:
+    def store(self, variable: Variable, value: TypedValue) -> Coro[None]:
         """Convert a value to the type of a variable, and assign it."""
         if variable.is_record:
             raise SqlError("0A000", "assignment to a record is not supported", hint="use SELECT … INTO")
@@ -100,23 +101,23 @@ class Evaluator:
 
     def store_row(self, names: Sequence[str], rows: RowReader, row: Row | None) -> Coro[None]:
         """Assign a row to a record, or its columns to variables. What is missing is NULL."""
-        values = list(map(Value, row or (None,) * len(rows.types), rows.types))
+        values = list(map(TypedValue, row or (None,) * len(rows.types), rows.types))
         variables = list(map(self.variable, names))
         if len(variables) == 1 and variables[0].is_record:
             variables[0].value = dict(reversed(list(zip(rows.columns, values, strict=True))))
             return
         for position, each in enumerate(variables):
-            yield from self.store(each, values[position] if position < len(values) else Value(None, TEXT))
+            yield from self.store(each, values[position] if position < len(values) else TypedValue(None, TEXT))
 
-    def evaluate(self, expression: str) -> Coro[Value]:
+    def evaluate(self, expression: str) -> Coro[TypedValue]:
         """Return the value of an expression."""
         return (yield from _only_value((yield from self._run_static(f"SELECT {expression}"))))
 
-    def evaluate_as(self, expression: str, type_name: str) -> Coro[Any]:
+    def evaluate_as(self, expression: str, type_name: str) -> Coro[Value]:
         """Return the value of an expression, converted to a type."""
         return (yield from self._cast((yield from self.evaluate(expression)), type_name)).datum
 
-    def _cast(self, value: Value, type_name: str) -> Coro[Value]:
+    def _cast(self, value: TypedValue, type_name: str) -> Coro[TypedValue]:
         if pg_type_of(value.type).sql_name == type_name:
             return value
         # As in PL/pgSQL, types without a cast between them are converted through text.
@@ -127,7 +128,7 @@ class Evaluator:
                 raise
         return (yield from _only_value((yield from self._execute(f"SELECT CAST($1::text AS {type_name})", [value]))))
 
-    def run(self, statement: Statement) -> Coro[RowReader]:
+    def run(self, statement: SqlStep) -> Coro[RowReader]:
         """Start a statement. The text of an EXECUTE may have several, of which the last one gives the result."""
         if statement.kind != "execute":
             return (yield from self._run_static(statement.text))
@@ -149,16 +150,16 @@ class Evaluator:
             self._unambiguous.add(bound)
         return (yield from self._execute(bound, values))
 
-    def _value_of(self, name: str, field: str = "") -> Value | None:
+    def _value_of(self, name: str, field: str = "") -> TypedValue | None:
         """Return what a name stands for, or None if it must be a column of a table that has the variable's name."""
         value = self.variables[name].value
-        if isinstance(value, Value):
+        if isinstance(value, TypedValue):
             return None if field else value
         if not field:
             raise SqlError("0A000", f'the record "{name}" is not supported as a value', hint="name one of its fields")
         return value.get(field)
 
-    def _require_unambiguous(self, text: str, found: dict[Reference, Value]) -> Coro[None]:
+    def _require_unambiguous(self, text: str, found: dict[Reference, TypedValue]) -> Coro[None]:
         """Raise 42702 if the name of a variable would be valid as a column too. Each is tried as one in turn."""
         yield from self._plan(text, found)
         for reference in found:
@@ -172,13 +173,13 @@ class Evaluator:
             message = f'column reference "{".".join(reference[2])}" is ambiguous'
             raise SqlError("42702", message, hint="it could be a variable or a column; rename the variable")
 
-    def _plan(self, text: str, found: dict[Reference, Value]) -> Coro[None]:
+    def _plan(self, text: str, found: dict[Reference, TypedValue]) -> Coro[None]:
         yield from self._engine.workspace.pace(len(text))
         (source,) = self._parse(_with_parameters(text, found))
         prepared = undescribed(source, [each.type for each in found.values()])
         yield from self._transactions.within(partial(describe_plan, prepared, self._engine))
 
-    def _execute(self, text: str, values: Sequence[Value]) -> Coro[RowReader]:
+    def _execute(self, text: str, values: Sequence[TypedValue]) -> Coro[RowReader]:
         rows = RowReader(Result(()), self._engine)
         for source in self._parse(text):
             if source.parameter_count > len(values):
@@ -208,7 +209,7 @@ def _checked_length(text: str) -> str:
     return text
 
 
-def _with_parameters(text: str, references: dict[Reference, Value]) -> str:
+def _with_parameters(text: str, references: dict[Reference, TypedValue]) -> str:
     """Return the text with $1, $2 and so on in place of the references, which are in order."""
     parts, position = list[str](), 0
     for number, (start, end, _) in enumerate(references, 1):
@@ -217,10 +218,10 @@ def _with_parameters(text: str, references: dict[Reference, Value]) -> str:
     return "".join(parts) + text[position:]
 
 
-def _only_value(rows: RowReader) -> Coro[Value]:
+def _only_value(rows: RowReader) -> Coro[TypedValue]:
     if len(rows.types) != 1:
         raise SqlError("42601", f"query returned {len(rows.types)} columns")
     row = yield from rows.next()
     if (yield from rows.next()) is not None:
         raise SqlError("21000", "query returned more than one row")
-    return Value(row and row[0], rows.types[0])
+    return TypedValue(row and row[0], rows.types[0])

@@ -2,9 +2,10 @@
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.blocks import Assign, Block, Body, For, If, Raise, Return, Statement
-from argosy.sql.postgres.commands.block_variables import BOOL, INT4, Evaluator, Value, Variable
+from argosy.sql.parser.utility.block_ast import Assign, Block, Body, For, If, Raise, Return, SqlStep
+from argosy.sql.postgres.commands.block_variables import BOOL, INT4, Evaluator, RowReader, TypedValue, Variable
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.state import PostgresState
@@ -24,7 +25,7 @@ class BlockRun:
         self._transactions, self._state = transactions, state
         self._workspace = engine.workspace
         self._sql = Evaluator(engine, transactions)
-        self._found = self._sql.variables["found"] = Variable("boolean", Value(False, BOOL))
+        self._found = self._sql.variables["found"] = Variable("boolean", TypedValue(False, BOOL))
         self._has_returned = False
 
     def run(self, block: Block) -> Coro[None]:
@@ -61,7 +62,7 @@ class BlockRun:
             yield from transactions.use_savepoint(ast.RollbackTo(SAVEPOINT))
             handler, reported = matching[0], client_error(error)
             for name, text in (("sqlstate", reported.state), ("sqlerrm", reported.message)):
-                self._sql.variables[name] = Variable("text", Value(text, TEXT))
+                self._sql.variables[name] = Variable("text", TypedValue(text, TEXT))
         yield from self._leave()
         yield from self._body(handler)
 
@@ -105,28 +106,23 @@ class BlockRun:
             raise SqlError("P0001", message)
         (self._state.warn if step.level == "warning" else self._state.notify)(message)
 
-    def _statement(self, step: Statement) -> Coro[None]:
+    def _statement(self, step: SqlStep) -> Coro[None]:
         rows = yield from self._sql.run(step)
         if step.into and not rows.columns:
             raise SqlError("42601", "INTO used with a command that cannot return data")
         if rows.columns and not step.into and step.kind == "sql":
             raise SqlError("42601", "query has no destination for result data", hint="use PERFORM instead of SELECT")
-        first = yield from rows.next()
-        if step.strict and first is None:
-            raise SqlError("P0002", "query returned no rows")
-        takes_one = step.strict or (step.into and step.kind == "sql" and rows.count >= 0)
-        if takes_one and (yield from rows.next()) is not None:
-            raise SqlError("P0003", "query returned more than one row")
+        first = yield from _first_row(step, rows)
         if step.into:
             yield from self._sql.store_row(step.into, rows, first)
         while not step.into and (yield from rows.next()) is not None:  # The other rows can have effects or errors.
             pass
         if step.kind != "execute" and (rows.columns or rows.count >= 0):
-            self._found.value = Value(first is not None or rows.count > 0, BOOL)
+            self._found.value = TypedValue(first is not None or rows.count > 0, BOOL)
 
     def _loop(self, step: For) -> Coro[None]:
         has_run = False
-        if isinstance(step.source, Statement):
+        if isinstance(step.source, SqlStep):
             rows = yield from self._sql.run(step.source)
             if not rows.columns or step.source.into:
                 raise SqlError("42601", "FOR needs a statement that returns rows")
@@ -137,7 +133,7 @@ class BlockRun:
                 yield from self._body(step.body)
         else:
             has_run = yield from self._count(step.targets[0], *step.source, step.body)
-        self._found.value = Value(has_run, BOOL)
+        self._found.value = TypedValue(has_run, BOOL)
 
     def _count(self, name: str, lower: str, upper: str, body: Body) -> Coro[bool]:
         """Run a loop over integers, and return whether there were any."""
@@ -147,8 +143,19 @@ class BlockRun:
             raise SqlError("22004", "a bound of a FOR loop cannot be null")
         with self._sql.scope() as variables:
             for number in range(first, last + 1):
-                variables[name] = Variable("integer", Value(number, INT4))
+                variables[name] = Variable("integer", TypedValue(number, INT4))
                 yield from self._body(body)
                 if self._has_returned:
                     break
         return bool(first <= last)
+
+
+def _first_row(step: SqlStep, rows: RowReader) -> Coro[Row | None]:
+    """Return the first row of a statement. STRICT requires exactly one, and a write with INTO at most one."""
+    first = yield from rows.next()
+    if step.strict and first is None:
+        raise SqlError("P0002", "query returned no rows")
+    takes_one = step.strict or (step.into and step.kind == "sql" and rows.count >= 0)
+    if takes_one and (yield from rows.next()) is not None:
+        raise SqlError("P0003", "query returned more than one row")
+    return first

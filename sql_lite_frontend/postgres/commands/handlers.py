@@ -14,9 +14,9 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
-from argosy.sql.parser.postgres.blocks import Block
 from argosy.sql.parser.postgres.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
+from argosy.sql.parser.utility.block_ast import Block
 from argosy.sql.postgres.commands.blocks import BlockRun
 from argosy.sql.postgres.commands.databases import change_databases
 from argosy.sql.postgres.commands.explain import EXPLAIN_COLUMNS, explain_types, plan_as_json

@@ -26,6 +26,7 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
         return
     if takes_any_relation and kind == "sequence":
         for action in actions:
+            assert isinstance(action, changes.Rename), "every action renames the relation"
             yield from change_sequence(target.name, (("name", action.name.name),), context.state, context.rng)
         return
     if not kind and statement.if_exists:
@@ -57,6 +58,7 @@ def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]
     if table is None and not statement.if_exists:
         raise SqlError("42704", f"index {target.name} does not exist", target.location)
     for action in statement.actions:
+        assert isinstance(action, changes.Rename), "an index can only be renamed"
         if table is not None:
             yield from renaming.rename_constraint(context, table, ast.Column("", target.name), action.name)
 

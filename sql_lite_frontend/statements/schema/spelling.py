@@ -43,15 +43,15 @@ def respelled_text(context: SchemaContext, statement: Any, text: str) -> Coro[st
         if (name := (yield from context.schema.spelling(context.transaction, each.name))) != each.name:
             edits[each.location] = name
     uses: list[Any] = [statement] if isinstance(statement, changes.CreateIndex) else []
-    for each in find_nodes(statement, ast.CreateTable):
-        names += [column.name for column in each.columns]
-        uses += (each.primary_key, each.indexes, each.checks, *(key.columns for key in each.foreign_keys))
-        uses += [column.generated for column in each.columns]
+    for new in find_nodes(statement, ast.CreateTable):
+        names += [column.name for column in new.columns]
+        uses += (new.primary_key, new.indexes, new.checks, *(key.columns for key in new.foreign_keys))
+        uses += [column.generated for column in new.columns]
     if uses and name and (table := (yield from context.schema.table(context.transaction, name))):
         names += [each.name for each in table.visible_columns]
-    for each in find_nodes(tuple(uses), ast.Column):
-        if each.name not in names and (name := find_spelling(each.name, names)) != each.name:
-            edits[each.location] = name
+    for used in find_nodes(tuple(uses), ast.Column):
+        if used.name not in names and (name := find_spelling(used.name, names)) != used.name:
+            edits[used.location] = name
     return replace_names(text, edits) if edits else text
 
 

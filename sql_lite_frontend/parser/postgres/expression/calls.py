@@ -1,7 +1,7 @@
 """The translation of function calls, aggregates, windows and sort keys."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
@@ -16,6 +16,7 @@ from argosy.sql.parser.query.lowering import INTERVAL_ARGUMENTS, OPERATOR_NAMES,
 if TYPE_CHECKING:
     from argosy.sql.parser.postgres.translator import Translator
 
+T = TypeVar("T")
 # The names under which the AST has syntax other than a call. Quotes would make them valid function names.
 RESERVED_NAMES = frozenset(
     (
@@ -61,7 +62,7 @@ _START_DIRECTIONS = {0x20: -1, 0x80: 1, 0x200: 0, 0x800: -1, 0x2000: 1}
 _EXCLUSIONS = {0x8000: "current row", 0x10000: "group", 0x20000: "ties"}
 
 
-def _function_call(translator: "Translator", fields: Node) -> Any:
+def _function_call(translator: "Translator", fields: Node) -> ast.Expression:
     location = translator.location(fields)
     name = unqualified(fields["funcname"], location)
     if name in RESERVED_NAMES or not name.isidentifier():
@@ -78,25 +79,33 @@ def _function_call(translator: "Translator", fields: Node) -> Any:
     result = ast.Call(
         "to_json" if name == "row_to_json" else name, arguments, location, "agg_distinct" in fields, order, POSTGRES
     )
+    result = _with_aggregate_clauses(translator, result, fields)
+    if (over := fields.get("over")) is None:
+        return result
+    if "name" in over:
+        return ast.WindowCall(result, ast.Window(over["name"], (), (), None, translator.location(over)), location)
+    return ast.WindowCall(result, window(translator, over), location)
+
+
+def _with_aggregate_clauses(translator: "Translator", result: ast.Call, fields: Node) -> ast.Call:
+    """Apply WITHIN GROUP and FILTER to a call."""
+    name, location = result.name, result.location
     if name in ORDERED_SET_AGGREGATES:
         if "agg_within_group" not in fields:
             raise SqlError("42809", f"WITHIN GROUP is required for ordered-set aggregate {name}", location)
-        result = within_group(result, order)
+        result = within_group(result, result.order_by)
     elif "agg_within_group" in fields:
         raise unsupported(f"WITHIN GROUP after {name}", location)
     if "agg_filter" in fields:
         if not result.arguments:
             raise SqlError("42809", f"{name}(*) must be used to call a parameterless aggregate function", location)
         result = filtered(result, translator.expression(fields["agg_filter"]))
-    if "over" not in fields:
-        return result
-    over = fields["over"]
-    if "name" in over:
-        return ast.WindowCall(result, ast.Window(over["name"], (), (), None, translator.location(over)), location)
-    return ast.WindowCall(result, window(translator, over), location)
+    return result
 
 
-def _distinct_order(name: str, values: tuple[Any, ...], fields: Node, location: int) -> tuple[ast.OrderByItem, ...]:
+def _distinct_order(
+    name: str, values: tuple[ast.Expression, ...], fields: Node, location: int
+) -> tuple[ast.OrderByItem, ...]:
     """Return the order of an aggregate with DISTINCT. PostgreSQL sorts its input, and applications rely on that."""
     if "agg_distinct" not in fields or name not in ("string_agg", "json_agg", "jsonb_agg") or not values:
         return ()
@@ -104,7 +113,7 @@ def _distinct_order(name: str, values: tuple[Any, ...], fields: Node, location: 
     return (ast.OrderByItem(key, False, False, POSTGRES),)
 
 
-def _arguments(translator: "Translator", name: str, fields: Node, location: int) -> tuple[Any, ...]:
+def _arguments(translator: "Translator", name: str, fields: Node, location: int) -> tuple[ast.Expression, ...]:
     nodes = fields.get("args", ())
     if "agg_star" in fields:
         return (ast.Star("", location),)
@@ -125,32 +134,35 @@ def _arguments(translator: "Translator", name: str, fields: Node, location: int)
     return translator.expressions(nodes)
 
 
-def _json_input(translator: "Translator", node: Node) -> Any:
+def _json_input(translator: "Translator", node: Node) -> ast.Expression:
     """Translate a value that is converted to JSON, and can therefore be a row."""
     if "RowExpr" in node:
         return ast.WholeRow(translator.expressions(node["RowExpr"].get("args")), translator.location(node))
     return _possible_row(translator.expression(node))
 
 
-def _possible_row(value: Any) -> Any:
-    is_row = isinstance(value, ast.Star) or (isinstance(value, ast.Column) and not value.table)
-    return ast.WholeRow(value, value.location) if is_row else value
+def _possible_row(value: ast.Expression) -> ast.Expression:
+    if isinstance(value, ast.Star) or (isinstance(value, ast.Column) and not value.table):
+        return ast.WholeRow(value, value.location)
+    return value
 
 
-def _rows_in_array(value: Any) -> Any:
+def _rows_in_array(value: ast.Expression) -> ast.Expression:
     """Allow a row in `array_to_json(array_agg(t))`."""
     if isinstance(value, ast.Call) and value.name == "array_agg":
         return replace(value, arguments=tuple(map(_possible_row, value.arguments)))
     return value
 
 
-def _named_arguments(translator: "Translator", name: str, nodes: list[Node], location: int) -> tuple[Any, ...]:
+def _named_arguments(
+    translator: "Translator", name: str, nodes: list[Node], location: int
+) -> tuple[ast.Expression, ...]:
     """Return the arguments in positional order, with the defaults of those that are omitted."""
     parameters = NAMED_PARAMETERS.get(name)
     if parameters is None:
         raise unsupported(f"a named argument of {name}", location, "pass the arguments by position")
     mismatch = SqlError("42883", f"{name} takes {', '.join(parameters)}, each once", location)
-    values: dict[str, Any] = {}
+    values: dict[str, ast.Expression] = {}
     has_named = False
     for positional, each in zip((*parameters, ""), nodes, strict=False):
         named = each.get("NamedArgExpr")
@@ -198,16 +210,16 @@ def window(translator: "Translator", fields: Node) -> ast.Window:
     translator.check_fields(fields, "a window", *known)
     options, frame = fields["frameOptions"], None
     if options & _EXPLICIT_FRAME:
-        start = ast.FrameBound(_flag(options, _START_DIRECTIONS), translator.optional(fields.get("startOffset")))
-        end = ast.FrameBound(_flag(options >> 1, _START_DIRECTIONS), translator.optional(fields.get("endOffset")))
-        frame = ast.Frame(_flag(options, _FRAME_UNITS), start, end, _flag(options, _EXCLUSIONS) or "")
+        start = ast.FrameBound(_flag(options, _START_DIRECTIONS, 0), translator.optional(fields.get("startOffset")))
+        end = ast.FrameBound(_flag(options >> 1, _START_DIRECTIONS, 0), translator.optional(fields.get("endOffset")))
+        frame = ast.Frame(_flag(options, _FRAME_UNITS, ""), start, end, _flag(options, _EXCLUSIONS, ""))
     partition = translator.expressions(fields.get("partitionClause"))
     order = sort_keys(translator, fields.get("orderClause"))
     return ast.Window(fields.get("refname", ""), partition, order, frame, translator.location(fields))
 
 
-def _flag(options: int, meanings: dict[int, Any]) -> Any:
-    return next((meaning for bit, meaning in meanings.items() if options & bit), None)
+def _flag(options: int, meanings: dict[int, T], default: T) -> T:
+    return next((meaning for bit, meaning in meanings.items() if options & bit), default)
 
 
 def keyword_name(fields: Node) -> str:

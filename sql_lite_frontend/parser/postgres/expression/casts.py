@@ -51,7 +51,7 @@ def _type_cast(translator: "Translator", fields: Node) -> Any:
     return cast(value, target, value.location if location < 0 else location)
 
 
-def cast(value: Any, target: ColumnType, location: int) -> Any:
+def cast(value: Any, target: ColumnType, location: int) -> ast.Expression:
     """Return the cast of a translated expression."""
     element = target.type.element
     if element is not None and _is_array(value):

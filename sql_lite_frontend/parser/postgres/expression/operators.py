@@ -1,7 +1,7 @@
 """The translation of operators, conditions, CASE, row comparisons and subqueries."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import ROW_VALUES_MAX
@@ -9,7 +9,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.casts import unqualified
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, call, negated, rule
-from argosy.sql.parser.query.lowering import NEGATED, quantified, subquery_columns
+from argosy.sql.parser.query.lowering import NEGATED, quantified, scalar_query, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
 if TYPE_CHECKING:
@@ -21,13 +21,13 @@ _CONNECTIVES = {"AND_EXPR": "and", "OR_EXPR": "or", "NOT_EXPR": "not"}
 _SUBQUERY_KINDS = {"EXISTS_SUBLINK": "exists", "EXPR_SUBLINK": "scalar", "ARRAY_SUBLINK": "array"}
 
 
-def _operator_expression(translator: "Translator", fields: Node) -> Any:
+def _operator_expression(translator: "Translator", fields: Node) -> ast.Expression:
     location, names = translator.location(fields), fields["name"]
     name = names[0]["String"]["sval"] if len(names) == 1 else unqualified(names, location)
     return _FORMS[fields["kind"]](translator, name, fields.get("lexpr"), fields["rexpr"], location)
 
 
-def _operator(translator: "Translator", name: str, left: Node | None, right: Node, location: int) -> Any:
+def _operator(translator: "Translator", name: str, left: Node | None, right: Node, location: int) -> ast.Expression:
     if left is None:
         return _prefix_operator(name, translator.expression(right), location)
     if name in NEGATED:
@@ -39,13 +39,13 @@ def _operator(translator: "Translator", name: str, left: Node | None, right: Nod
     return negated(match) if name[0] == "!" else match
 
 
-def _prefix_operator(name: str, operand: Any, location: int) -> Any:
+def _prefix_operator(name: str, operand: ast.Expression, location: int) -> ast.Expression:
     if name not in PREFIX_OPERATORS:
         raise SqlError("42883", f"prefix operator {name} does not exist", location)
     return call(PREFIX_OPERATORS[name], (operand,), location)
 
 
-def _compare(translator: "Translator", name: str, left: Node, right: Node, location: int) -> Any:
+def _compare(translator: "Translator", name: str, left: Node, right: Node, location: int) -> ast.Expression:
     if width := _width(left) or _width(right):
         return compare_rows(
             name, _row(translator, left, width, 2), _row(translator, right, width, 2), location, POSTGRES
@@ -53,12 +53,10 @@ def _compare(translator: "Translator", name: str, left: Node, right: Node, locat
     operands = translator.expression(left), translator.expression(right)
     # An upsert compares the old row with the new one. Their columns have the same names, so their JSON can be used.
     # Between whole rows, `=` and `<>` too take one NULL to equal another.
-    is_upsert = all(isinstance(each, ast.Star) for each in operands) and any(
-        each.table == "excluded" for each in operands
-    )
-    if is_upsert and name in ("=", "<>", "distinct_from"):
+    stars = [each for each in operands if isinstance(each, ast.Star)]
+    if len(stars) == 2 and any(each.table == "excluded" for each in stars) and name in ("=", "<>", "distinct_from"):
         return call(
-            name, tuple(call("to_jsonb", (ast.WholeRow(each, location),), location) for each in operands), location
+            name, tuple(call("to_jsonb", (ast.WholeRow(each, location),), location) for each in stars), location
         )
     return call(name, operands, location)
 
@@ -68,13 +66,13 @@ def _width(node: Node) -> int:
     return len(node["RowExpr"].get("args", ())) if "RowExpr" in node else 0
 
 
-def _row(translator: "Translator", node: Node, width: int, copies: int) -> tuple[Any, ...]:
+def _row(translator: "Translator", node: Node, width: int, copies: int) -> tuple[ast.Expression, ...]:
     """Translate a row value or a subquery of `width` columns, each of which the caller uses `copies` times."""
     if width > ROW_VALUES_MAX:
         raise SqlError("54000", f"a row value has more than {ROW_VALUES_MAX} values", translator.location(node))
     if is_scalar_subquery(node):
         return subquery_columns(
-            translator.repeated(node, copies * width).query, width, translator.location(node), POSTGRES
+            scalar_query(translator.repeated(node, copies * width)), width, translator.location(node), POSTGRES
         )
     return tuple(translator.repeated(each, copies) for each in (node["RowExpr"]["args"] if _width(node) else (node,)))
 
@@ -84,8 +82,8 @@ def is_scalar_subquery(node: Node) -> bool:
     return "SubLink" in node and node["SubLink"]["subLinkType"] == "EXPR_SUBLINK"
 
 
-def _array_comparison(quantifier: str, opposite: str) -> Callable[..., Any]:
-    def translate(translator: "Translator", name: str, left: Node, right: Node, location: int) -> Any:
+def _array_comparison(quantifier: str, opposite: str) -> Callable[..., ast.Expression]:
+    def translate(translator: "Translator", name: str, left: Node, right: Node, location: int) -> ast.Expression:
         operands = translator.expression(left), translator.expression(right)
         if name in PATTERN_OPERATORS and name[0] == "!":
             return negated(call(f"{PATTERN_OPERATORS[name]} {opposite}", operands, location))
@@ -94,15 +92,15 @@ def _array_comparison(quantifier: str, opposite: str) -> Callable[..., Any]:
     return translate
 
 
-def _distinct(translator: "Translator", _: str, left: Node, right: Node, location: int) -> Any:
+def _distinct(translator: "Translator", _: str, left: Node, right: Node, location: int) -> ast.Expression:
     return _compare(translator, "distinct_from", left, right, location)
 
 
-def _nullif(translator: "Translator", _: str, left: Node, right: Node, location: int) -> Any:
+def _nullif(translator: "Translator", _: str, left: Node, right: Node, location: int) -> ast.Expression:
     return call("nullif", translator.expressions((left, right)), location)
 
 
-def _in_list(translator: "Translator", name: str, left: Node, right: Node, location: int) -> Any:
+def _in_list(translator: "Translator", name: str, left: Node, right: Node, location: int) -> ast.Expression:
     items = right["List"]["items"]
     if width := _width(left):
         row = _row(translator, left, width, len(items) + 1)
@@ -112,19 +110,20 @@ def _in_list(translator: "Translator", name: str, left: Node, right: Node, locat
     return test if name == "=" else negated(test)
 
 
-def _between(translator: "Translator", name: str, left: Node, right: Node, location: int) -> Any:
+def _between(translator: "Translator", name: str, left: Node, right: Node, location: int) -> ast.Expression:
     orders, width = 2 if name.endswith("SYMMETRIC") else 1, _width(left)
+    bounds = right["List"]["items"]
     if width:
-        value: Any = _row(translator, left, width, 4 * orders)
-        low, high = (_row(translator, each, width, 2 * orders) for each in right["List"]["items"])
+        value = _row(translator, left, width, 4 * orders)
+        low, high = (_row(translator, each, width, 2 * orders) for each in bounds)
     else:
-        value = translator.repeated(left, 2 * orders)
-        low, high = (translator.repeated(each, orders) for each in right["List"]["items"])
+        value = (translator.repeated(left, 2 * orders),)
+        low, high = ((translator.repeated(each, orders),) for each in bounds)
 
-    def compare(operator: str, bound: Any) -> Any:
+    def compare(operator: str, bound: tuple[ast.Expression, ...]) -> ast.Expression:
         if width:
             return compare_rows(operator, value, bound, location, POSTGRES)
-        return call(operator, (value, bound), location)
+        return call(operator, value + bound, location)
 
     test = call("and", (compare(">=", low), compare("<=", high)), location)
     if orders == 2:
@@ -132,7 +131,7 @@ def _between(translator: "Translator", name: str, left: Node, right: Node, locat
     return negated(test) if name.startswith("NOT") else test
 
 
-_FORMS: dict[str, Callable[..., Any]] = {
+_FORMS: dict[str, Callable[..., ast.Expression]] = {
     **dict.fromkeys(("AEXPR_OP", "AEXPR_LIKE", "AEXPR_ILIKE", "AEXPR_SIMILAR"), _operator),
     **dict.fromkeys(("AEXPR_BETWEEN", "AEXPR_NOT_BETWEEN", "AEXPR_BETWEEN_SYM", "AEXPR_NOT_BETWEEN_SYM"), _between),
     "AEXPR_OP_ANY": _array_comparison("any", "all"),
@@ -148,7 +147,7 @@ def _connective(translator: "Translator", fields: Node) -> ast.Call:
     return call(_CONNECTIVES[fields["boolop"]], translator.expressions(fields["args"]), translator.location(fields))
 
 
-def _null_test(translator: "Translator", fields: Node) -> Any:
+def _null_test(translator: "Translator", fields: Node) -> ast.Expression:
     """Translate IS [NOT] NULL. A row passes either test only if all its values do."""
     node, location = fields["arg"], translator.location(fields)
     operands = translator.expressions(node["RowExpr"]["args"] if _width(node) else (node,))
@@ -169,7 +168,7 @@ def _boolean_test(translator: "Translator", fields: Node) -> ast.Call:
 
 def _case(translator: "Translator", fields: Node) -> ast.Call:
     operand = translator.repeated(fields["arg"], len(fields["args"])) if "arg" in fields else None
-    parts: list[Any] = []
+    parts: list[ast.Expression] = []
     for each in fields["args"]:
         condition = translator.expression(each["CaseWhen"]["expr"])
         parts.append(condition if operand is None else call("=", (operand, condition), translator.location(each)))
@@ -178,7 +177,7 @@ def _case(translator: "Translator", fields: Node) -> ast.Call:
     return call("case", (*parts, default), translator.location(fields))
 
 
-def _subquery(translator: "Translator", fields: Node) -> Any:
+def _subquery(translator: "Translator", fields: Node) -> ast.Expression:
     kind, location = fields["subLinkType"], translator.location(fields)
     if kind in _SUBQUERY_KINDS:
         query = translator.queries.subquery(fields["subselect"])

@@ -2,7 +2,6 @@
 
 import re
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import Node, unsupported
@@ -15,6 +14,7 @@ from argosy.sql.parser.postgres.schema.types import type_name
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.types import AlterEnum
+from argosy.sql.parser.statement import Tagged
 
 # These concern PostgreSQL's owners, physical layout and statistics, or turn off what Argosy does not have.
 NO_EFFECT = frozenset(
@@ -28,7 +28,7 @@ NO_EFFECT = frozenset(
 )
 
 
-def alter_table(translator: Translator, node: Node) -> tuple[Any, str]:
+def alter_table(translator: Translator, node: Node) -> Tagged:
     """Translate an ALTER statement with a list of actions."""
     kind, target = object_kind(node["objtype"]), relation(translator, node["relation"])
     tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
@@ -51,7 +51,7 @@ def _unsupported_action(tag: str, command: Node, tokens: Tokens) -> Exception:
     return unsupported(f"{tag} … {words}", tokens[0].start)
 
 
-def _action(translator: Translator, table: ast.TableName, command: Node, tokens: Tokens) -> Any:
+def _action(translator: Translator, table: ast.TableName, command: Node, tokens: Tokens) -> changes.Action:
     subtype, definition, if_exists = command["subtype"], command.get("def", {}), command.get("missing_ok", False)
     member = ast.Column("", command.get("name", ""), tokens[0].start)
     match subtype:
@@ -110,7 +110,7 @@ def _set_identity(translator: Translator, column: ast.Column, nodes: list[Node])
     return changes.SetIdentity(column, "set", kind, options)
 
 
-def rename(translator: Translator, node: Node) -> tuple[Any, str]:
+def rename(translator: Translator, node: Node) -> Tagged:
     """Translate ALTER ... RENAME."""
     renamed = object_kind(node["renameType"])
     kind = {"column": object_kind(node["relationType"]), "constraint": "table"}.get(renamed, renamed)

@@ -1,7 +1,5 @@
 """Translation of CREATE INDEX."""
 
-from typing import Any
-
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
 from argosy.sql.parser.postgres.schema import source
@@ -10,6 +8,7 @@ from argosy.sql.parser.postgres.schema.tokens import Tokens, after, items, token
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.query.lowering import check_collation
 from argosy.sql.parser.schema.changes import CreateIndex, IndexKey
+from argosy.sql.parser.statement import Tagged
 
 ACCESS_METHODS = ("btree", "hash")  # An ordered index answers every query that a hash index does.
 INERT_METHODS = ("gin", "gist", "spgist", "brin")  # Such an index exists only in the catalog.
@@ -23,7 +22,7 @@ OPERATOR_CLASSES = frozenset(
 )
 
 
-def create_index(translator: Translator, node: Node) -> tuple[Any, str]:
+def create_index(translator: Translator, node: Node) -> Tagged:
     """Translate CREATE INDEX. Outside a transaction, every index is built online, with or without CONCURRENTLY."""
     table = relation(translator, node["relation"])
     location = table.location

@@ -1,15 +1,14 @@
 """Translation of the statements on schemas. There is only `public`, which test suites drop to empty a database."""
 
-from typing import Any
-
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.relations import PUBLIC, PUBLIC_COMMENT
 from argosy.sql.parser.postgres.nodes import SCHEMAS, Node, strings, unsupported
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.statement import Statement, Tagged
 
 
-def create_schema(_: Translator, node: Node) -> tuple[Any, str]:
+def create_schema(_: Translator, node: Node) -> Tagged:
     """Translate CREATE SCHEMA."""
     if node.get("schemaname") != PUBLIC:
         raise unsupported("CREATE SCHEMA", hint="there is one schema, public; give the tables' names a prefix")
@@ -20,7 +19,7 @@ def create_schema(_: Translator, node: Node) -> tuple[Any, str]:
     return changes.EmptySchema("create"), "CREATE SCHEMA"
 
 
-def drop_schema(node: Node) -> Any:
+def drop_schema(node: Node) -> Statement:
     """Translate DROP SCHEMA. Raises 3F000 or 42501."""
     names = strings(node["objects"])
     for name in names:
@@ -31,13 +30,13 @@ def drop_schema(node: Node) -> Any:
     return changes.EmptySchema("cascade" if node["behavior"] == "DROP_CASCADE" else "restrict")
 
 
-def alter_schema_owner(node: Node) -> Any:
+def alter_schema_owner(node: Node) -> Statement:
     """Translate ALTER SCHEMA ... OWNER TO."""
     _require_public(*strings([node["object"]]))
     return changes.NoChange("a schema has no owner, skipping")
 
 
-def comment_on_schema(node: Node) -> Any:
+def comment_on_schema(node: Node) -> Statement:
     """Translate COMMENT ON SCHEMA. Dumps set the comment that `public` has anyway, or remove it."""
     _require_public(*strings([node["object"]]))
     if node.get("comment", "") not in ("", PUBLIC_COMMENT):
@@ -45,7 +44,7 @@ def comment_on_schema(node: Node) -> Any:
     return changes.NoChange("the comment of the schema is fixed, skipping")
 
 
-def grant(_: Translator, node: Node) -> tuple[Any, str]:
+def grant(_: Translator, node: Node) -> Tagged:
     """Translate GRANT ... ON SCHEMA public. The schema never limits a user, so there is nothing to allow."""
     if not node.get("is_grant") or node["objtype"] != "OBJECT_SCHEMA":
         hint = "manage rights with argosy auth; leave them out of a dump with pg_dump --no-privileges"

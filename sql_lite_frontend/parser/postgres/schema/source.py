@@ -1,9 +1,7 @@
 """The text of the expressions and queries that the catalog stores."""
 
-from typing import Any
-
 from argosy.sql.base.errors import SqlError
-from argosy.sql.parser.postgres.nodes import Node, unsupported
+from argosy.sql.parser.postgres.nodes import Node, Tree, unsupported
 from argosy.sql.parser.postgres.schema.tokens import Tokens
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.schema.changes import SourceExpression
@@ -37,7 +35,7 @@ def require_no_parameters(node: Node, context: str, location: int) -> None:
         raise SqlError("42P02", f"{context} cannot have parameters", location, "write the value as a literal")
 
 
-def _contains(tree: Any, kind: str) -> bool:
+def _contains(tree: Tree, kind: str) -> bool:
     """Return whether a parse tree has a node of this kind."""
     pending = [tree]
     while pending:

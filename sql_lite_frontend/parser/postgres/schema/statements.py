@@ -1,7 +1,6 @@
 """The table of PostgreSQL's schema changes, and the translation of the short ones."""
 
 from collections.abc import Callable
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
@@ -16,12 +15,13 @@ from argosy.sql.parser.postgres.schema.tables import create_table, create_table_
 from argosy.sql.parser.postgres.schema.tokens import after, tokens_of
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.statement import Tagged
 
 # No such object can be created, so DROP ... IF EXISTS has nothing to do.
 ABSENT_KINDS = ("materialized view", "foreign table", "trigger", "rule", "policy", "function", "procedure", "domain")
 
 
-def _create_view(translator: Translator, node: Node) -> tuple[Any, str]:
+def _create_view(translator: Translator, node: Node) -> Tagged:
     view = relation(translator, node["view"])
     if node["withCheckOption"] != "NO_CHECK_OPTION":
         raise unsupported("WITH CHECK OPTION", view.location)
@@ -38,7 +38,7 @@ def _create_view(translator: Translator, node: Node) -> tuple[Any, str]:
     ), "CREATE VIEW"
 
 
-def _drop(translator: Translator, node: Node) -> tuple[Any, str]:
+def _drop(translator: Translator, node: Node) -> Tagged:
     kind, if_exists = object_kind(node["removeType"]), node.get("missing_ok", False)
     tag, cascade = f"DROP {kind.upper()}", node["behavior"] == "DROP_CASCADE"
     if kind in ABSENT_KINDS and if_exists:
@@ -55,12 +55,12 @@ def _drop(translator: Translator, node: Node) -> tuple[Any, str]:
     return changes.Drop(kind, names, if_exists, cascade), tag
 
 
-def _truncate(translator: Translator, node: Node) -> tuple[Any, str]:
+def _truncate(translator: Translator, node: Node) -> Tagged:
     tables = tuple(relation(translator, each["RangeVar"]) for each in node["relations"])
     return changes.Truncate(tables, "restart_seqs" in node, node["behavior"] == "DROP_CASCADE"), "TRUNCATE TABLE"
 
 
-def _comment(translator: Translator, node: Node) -> tuple[Any, str]:
+def _comment(translator: Translator, node: Node) -> Tagged:
     kind = object_kind(node["objtype"])
     if kind in ("type", "extension"):
         return types.comment(translator, node), "COMMENT"
@@ -76,14 +76,14 @@ def _comment(translator: Translator, node: Node) -> tuple[Any, str]:
     return changes.Comment(kind, dotted_relation(translator, parts), member, text), "COMMENT"
 
 
-def _alter_owner(translator: Translator, node: Node) -> tuple[Any, str]:
+def _alter_owner(translator: Translator, node: Node) -> Tagged:
     if node["objectType"] == "OBJECT_SCHEMA":
         return schemas.alter_schema_owner(node), "ALTER SCHEMA"
     return types.alter_owner(translator, node)
 
 
 # Maps the parser's name for a statement to the function that returns its AST and its command tag.
-SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], tuple[Any, str]]] = {
+SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
     "AlterEnumStmt": types.alter_enum,
     "AlterOwnerStmt": _alter_owner,
     "AlterSeqStmt": alter_sequence,

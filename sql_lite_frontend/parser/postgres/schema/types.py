@@ -1,28 +1,27 @@
 """Translation of the statements on enum types and extensions."""
 
-from typing import Any
-
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
 from argosy.sql.parser.postgres.schema.names import dotted_relation, object_kind
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.schema import changes, types
+from argosy.sql.parser.statement import Statement, Tagged
 
 
-def type_name(translator: Translator, node: Any) -> str:
+def type_name(translator: Translator, node: Node) -> str:
     """Return the name of a user's type, which the parser gives as a TypeName or as a list of names."""
     if isinstance(node, dict):
         node = node["TypeName"]["names"] if "TypeName" in node else node["List"]["items"]
     return dotted_relation(translator, strings(node)).name
 
 
-def create_enum(translator: Translator, node: Node) -> tuple[Any, str]:
+def create_enum(translator: Translator, node: Node) -> Tagged:
     """Translate CREATE TYPE ... AS ENUM."""
     labels = tuple(each["String"].get("sval", "") for each in node.get("vals", []))
     return types.CreateEnum(type_name(translator, node["typeName"]), labels), "CREATE TYPE"
 
 
-def alter_enum(translator: Translator, node: Node) -> tuple[Any, str]:
+def alter_enum(translator: Translator, node: Node) -> Tagged:
     """Translate ADD VALUE or RENAME VALUE."""
     action: types.AddLabel | types.RenameLabel
     if "oldVal" in node:
@@ -33,14 +32,14 @@ def alter_enum(translator: Translator, node: Node) -> tuple[Any, str]:
     return types.AlterEnum(type_name(translator, node["typeName"]), action), "ALTER TYPE"
 
 
-def alter_owner(translator: Translator, node: Node) -> tuple[Any, str]:
+def alter_owner(translator: Translator, node: Node) -> Tagged:
     """Translate ALTER TYPE ... OWNER TO, which has no effect."""
     if (kind := object_kind(node["objectType"])) != "type":
         raise unsupported(f"ALTER {kind.upper()} … OWNER TO")
     return types.AlterEnum(type_name(translator, node["object"])), "ALTER TYPE"
 
 
-def drop(translator: Translator, node: Node) -> Any:
+def drop(translator: Translator, node: Node) -> Statement:
     """Translate DROP TYPE or DROP EXTENSION."""
     if_exists = node.get("missing_ok", False)
     if node["removeType"] == "OBJECT_EXTENSION":
@@ -49,7 +48,7 @@ def drop(translator: Translator, node: Node) -> Any:
     return types.DropEnum(names, if_exists, node["behavior"] == "DROP_CASCADE")
 
 
-def comment(translator: Translator, node: Node) -> Any:
+def comment(translator: Translator, node: Node) -> Statement:
     """Translate COMMENT ON TYPE, or the COMMENT ON EXTENSION that pg_dump writes."""
     if node["objtype"] == "OBJECT_TYPE":
         return types.AlterEnum(type_name(translator, node["object"]), comment=node.get("comment", ""))
@@ -57,7 +56,7 @@ def comment(translator: Translator, node: Node) -> Any:
     return changes.NoChange("the comment of an extension is fixed, skipping")
 
 
-def create_extension(_: Translator, node: Node) -> tuple[Any, str]:
+def create_extension(_: Translator, node: Node) -> Tagged:
     """Translate CREATE EXTENSION. Its functions are built in, so the schema and the version have no effect."""
     _require_available(node["extname"])
     return types.CreateExtension(node["extname"], node.get("if_not_exists", False)), "CREATE EXTENSION"

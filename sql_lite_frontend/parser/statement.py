@@ -1,0 +1,22 @@
+"""The union of the statements that the parsers of both dialects produce."""
+
+from argosy.sql.parser import ast
+from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema.types import TypeChange
+from argosy.sql.parser.utility import postgres_ast as pg
+from argosy.sql.parser.utility.block_ast import Block
+
+Planned = ast.Query | ast.Write | ast.WithWrites
+Definition = (
+    ast.CreateTable | changes.CreateTableLike | changes.SchemaChange | TypeChange | ast.CreateSequence
+    | ast.AlterSequence | ast.DropSequence | changes.EmptySchema | changes.NoChange
+)  # fmt: skip
+Control = ast.TransactionStmt | ast.SubtransactionStmt | ast.SetConstraints | ast.SettingStmt
+Inspection = ast.Explain | ast.Show | ast.ForeignKeyCheck
+# The statements that sql_lite_frontend/postgres/commands/handlers.py executes by itself.
+PostgresCommand = (
+    pg.DeclareCursor | pg.Fetch | pg.CloseCursor | pg.Prepare | pg.Execute | pg.Deallocate | pg.Discard | pg.Copy
+    | pg.CreateDatabase | pg.DropDatabase | pg.NoEffect | pg.Refused | Block
+)  # fmt: skip
+Statement = Planned | Definition | Control | Inspection | PostgresCommand
+Tagged = tuple[Statement, str]  # a statement and its command tag in PostgreSQL's protocol

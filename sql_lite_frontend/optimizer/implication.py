@@ -41,6 +41,11 @@ def _implies_term(known: Expression, wanted: Expression) -> bool:
     if _is(wanted, "not") and _is(test := _arguments(wanted)[0], "is_null"):
         operands = _arguments(known) if _is(known, *COMPARISONS, "like") else _arguments(known)[: _is(known, "in")]
         return _arguments(test)[0] in operands
+    return _implies_comparison(known, wanted)
+
+
+def _implies_comparison(known: Expression, wanted: Expression) -> bool:
+    """Return whether both terms compare one operand with a constant, and `known` is at least as strict."""
     have, want = _constant_comparison(known), _constant_comparison(wanted)
     if have is None or want is None or have[0] != want[0] or have[2].type is not want[2].type:
         return False

@@ -250,13 +250,7 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     if words[0] == "SHOW":
         return parse_show(TokenReader(text, tokens, _parse_prefix))
     if words[0] not in _STATEMENT_KEYWORDS:
-        suggestions = get_close_matches(words[0], _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
-        raise SqlError(
-            "0A000",
-            f"{words[0][:40]} is not supported",
-            tokens[0].start,
-            f"did you mean {suggestions[0]}?" if suggestions else UNSUPPORTED_HINTS.get(words[0], ""),
-        )
+        raise _unknown_statement(words[0], tokens[0].start)
     with _parse_errors(text):
         (parsed,) = _dialect.parser().parse(tokens, text)
     if parsed is None:
@@ -264,6 +258,12 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     if overriding:
         parsed.meta["overriding"] = overriding
     return _convert_statement(query_parser, parsed)
+
+
+def _unknown_statement(word: str, location: int) -> SqlError:
+    suggestions = get_close_matches(word, _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
+    hint = f"did you mean {suggestions[0]}?" if suggestions else UNSUPPORTED_HINTS.get(word, "")
+    return SqlError("0A000", f"{word[:40]} is not supported", location, hint)
 
 
 def _parse_prefix(rule: str, tokens: list[Token], text: str) -> tuple[exp.Expr | None, int]:

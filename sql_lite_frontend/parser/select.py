@@ -253,14 +253,11 @@ class QueryParser(QueryBudget):
     def _join(self, parsed: exp.Join) -> ast.Join:
         natural = parsed.method.upper() == "NATURAL"
         check_args(parsed, "JOIN", "this", "side", "kind", "on", "using", "method" if natural else "")
-        side, kind = (parsed.side or "").upper(), (parsed.kind or "").upper()
+        side, kind = parsed.side.upper(), parsed.kind.upper()
         if kind not in ("", "INNER", "OUTER", "CROSS"):
             raise unsupported(parsed, f"{side} {kind} JOIN".replace("  ", " ").strip())
         condition = parsed.args.get("on")
-        using = tuple(
-            ast.Column("", parse_identifier(each.this if isinstance(each, exp.Column) else each), location_of(each))
-            for each in parsed.args.get("using") or ()
-        )
+        using = tuple(map(_using_column, parsed.args.get("using") or ()))
         if natural and (using or condition is not None):
             raise SqlError("42601", "a NATURAL JOIN cannot have ON or USING", location_of(parsed))
         if (side or "using" in parsed.args) and condition is None and not using and not natural:
@@ -292,6 +289,11 @@ class QueryParser(QueryBudget):
         count = parsed.expression
         is_all = name == "LIMIT" and isinstance(count, exp.Column) and count.sql().upper() == "ALL"
         return None if is_all else self.expressions.parse(count)
+
+
+def _using_column(parsed: exp.Expr) -> ast.Column:
+    name = parse_identifier(parsed.this if isinstance(parsed, exp.Column) else parsed)
+    return ast.Column("", name, location_of(parsed))
 
 
 def _is_bracketed_join(parsed: exp.Expr) -> bool:

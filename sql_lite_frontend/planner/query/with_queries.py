@@ -25,23 +25,26 @@ def plan_with_query(
         return _read_shared(*shared)
     used = OuterScope(context, Scope())
     query = context.plan_query(context, item.query, outer_scope and FurtherScope(used, outer_scope))
-    if not any(rules_of(each.dialect).functions.is_volatile(each.name) for each in find_nodes(item.query, ast.Call)):
+    if not _calls_volatile(item.query):
         return _fenced(query) if definition.materialized else query
     recursions = {each.position for each in context.work_tables} - {each.position for each in context.init_plans}
-    is_correlated = bool(used.inherited or recursions & plan.work_tables_read(query.root))
-    if is_correlated and definition.uses > 1:
-        message = "a volatile WITH query that depends on an outer row can be used only once"
-        raise SqlError("0A000", message, item.location, "move the volatile call to a WITH query of the statement")
+    if used.inherited or recursions & plan.work_tables_read(query.root):
+        if definition.uses > 1:
+            message = "a volatile WITH query that depends on an outer row can be used only once"
+            raise SqlError("0A000", message, item.location, "move the volatile call to a WITH query of the statement")
+        return _fenced(query)
     # A recursive query may have no end, so it is computed in advance only if two uses must agree.
-    is_repeated = definition.uses > 1 or (
-        bool(item.levels_up or outer_scope or recursions) and not find_nodes(item.query, ast.RecursiveQuery)
-    )
-    if is_correlated or not is_repeated:
+    is_nested = item.levels_up or outer_scope or recursions
+    if definition.uses <= 1 and (not is_nested or find_nodes(item.query, ast.RecursiveQuery)):
         return _fenced(query)
     position = context.new_parameter(Field("", Type.NULL, False), item.alias).position
     context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position))
     context.shared_queries[definition] = context.init_plans[-1], query.columns
     return _read_shared(context.init_plans[-1], query.columns)
+
+
+def _calls_volatile(query: ast.Query) -> bool:
+    return any(rules_of(each.dialect).functions.is_volatile(each.name) for each in find_nodes(query, ast.Call))
 
 
 def _fenced(query: QueryPlan) -> QueryPlan:

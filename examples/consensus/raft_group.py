@@ -14,7 +14,7 @@ from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
 from argosy.node.raft.membership import EMPTY_CONFIGURATION
 
-SETTINGS = RaftSettings(pre_vote=False, check_quorum=False, uninitialized_waits=False)
+SETTINGS = RaftSettings(leases=False, pre_vote=False, check_quorum=False, uninitialized_waits=False)
 ELECTION_MESSAGES = (m.VoteRequest, m.VoteReply)
 LOG_MESSAGES = (m.Append, m.AppendReply, m.AppendReject)
 

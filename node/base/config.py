@@ -12,7 +12,6 @@ PD_GROUP_ID: Final = 0  # The placement driver's group. All other groups depend 
 FRAME_BYTES_MAX: Final = 8 << 20  # The payload of one frame. The largest entry fits with room to spare.
 # The limit of one command. An entry too large for a frame would block its group permanently.
 ENTRY_BYTES_MAX: Final = 7 << 20
-ENTRIES_PER_APPEND_MAX: Final = 1024
 INBOX_REQUESTS_MAX: Final = 20_000  # Per node. Further requests get `Busy`.
 PARKED_REQUESTS_MAX: Final = 10_000  # Per group. Further requests get `Busy`.
 # The keys that long queries may scan in one step. The remaining queries wait for the next step. Answering a hundred
@@ -89,18 +88,13 @@ LEADER_DRAIN_RETRY_SECONDS: Final = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class NodeSettings:
-    """The settings that may differ from node to node."""
+class NodeSettings(RaftSettings):
+    """The settings that may differ from node to node: those of its Raft cores, and the following."""
 
-    heartbeat_seconds: float = 0.1
-    election_seconds_min: float = 0.6  # The timeout is random, between this and twice this.
-    support_seconds: float = 0.7  # D in docs/internals/lease-protocol.md.
     support_interval_seconds: float = 0.2
     clock_rate_error: float = 0.001  # ρ in docs/internals/lease-protocol.md.
-    leases: bool = True
     # Applying this much takes about a millisecond, so it is deferred until the step's log write has started.
     deferred_apply_bytes: int = 2048
-    entries_per_append_max: int = ENTRIES_PER_APPEND_MAX
     log_retained_entries: int = LOG_RETAINED_ENTRIES
     scrub_seconds: float = 3600.0  # The interval between passes of the background scrub (node/raftstore/scrub.py).
 

@@ -8,8 +8,8 @@ carried in a dummy entry.
 from typing import Annotated, Any, Final
 
 from argosy.node.base.codec import UInt, max_length
-from argosy.node.base.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.base.errors import Malformed
+from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raft.membership import decode_configuration, encode_configuration
 from argosy.node.raft.messages import (
     Append,

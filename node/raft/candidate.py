@@ -23,7 +23,7 @@ def on_election_timeout(raft: "Raft") -> None:
         return
     if is_fortifying(raft, raft.replica_id):
         probe_leader(raft)
-    elif raft.settings.support and not has_quorum_support(raft):
+    elif raft.settings.leases and not has_quorum_support(raft):
         # No quorum is reachable, so an election could not be won (rule Z5).
         _reset_timer_with_backoff(raft, unanswered=True)
     else:
@@ -60,7 +60,7 @@ def _reset_timer_with_backoff(raft: "Raft", unanswered: bool) -> None:
     """
     previous_timeout = raft.election_timeout
     raft.reset_election_timer()
-    if unanswered and raft.settings.support:
+    if unanswered and raft.settings.leases:
         raft.election_timeout = max(
             raft.election_timeout, min(2 * previous_timeout, raft.settings.election_seconds_max)
         )

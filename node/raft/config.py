@@ -1,7 +1,9 @@
-"""Constants and settings of the Raft core. `NodeSettings` in node/base/config.py overrides some of the defaults."""
+"""Constants and settings of the Raft core. Nodes run with these defaults, which `NodeSettings` inherits."""
 
 from dataclasses import dataclass
+from typing import Final
 
+ENTRIES_PER_APPEND_MAX: Final = 1024  # A receiver refuses an Append with more entries.
 HEARTBEAT_EPSILON = 1e-6  # The rounding tolerance, as a fraction of the heartbeat interval.
 # Applying a command of up to this size costs a follower less than the fixed overhead around it.
 SMALL_COMMAND_BYTES = 512
@@ -11,13 +13,13 @@ SMALL_COMMAND_BYTES = 512
 class RaftSettings:
     """The settings of a Raft core.
 
-    With `support`, the core follows the rules of docs/internals/lease-protocol.md. Without it, the core is plain Raft.
+    With `leases`, the core follows the rules of docs/internals/lease-protocol.md. Without them, the core is plain Raft.
     """
 
     heartbeat_seconds: float = 0.1
     election_seconds_min: float = 0.6  # The timeout is random, between this and twice this.
     election_seconds_max: float = 4.0  # The limit of the backoff after unanswered elections.
-    entries_per_append_max: int = 1024
+    entries_per_append_max: int = ENTRIES_PER_APPEND_MAX
     append_bytes_max: int = 1 << 20  # A larger entry is sent in an Append of its own.
     in_flight_appends_max: int = 64  # The limit per follower.
     # The limit per follower, which the first Append may exceed. It is small because many groups share a connection:
@@ -25,15 +27,15 @@ class RaftSettings:
     in_flight_bytes_max: int = 2 << 20
     # The number of small entries that a follower applies together. Batches of ten gave a quarter more writes per second
     # over many ranges.
-    apply_batch_entries_max: int = 1
+    apply_batch_entries_max: int = 10
     pre_vote: bool = True
     check_quorum: bool = True
-    support: bool = False
+    leases: bool = True
     support_seconds: float = 0.7  # The support duration D, and the restart grace period (rule P6).
     unsupported_seconds_max: float = 0.5  # A leader without a quorum's support steps down after this (rule Z6).
     # Whether an uninitialized replica ignores leaders at first, since a pending split may initialize it.
     uninitialized_waits: bool = True
-    idle_seconds: float = 0.4  # A group quiesces after being idle for this long (rule Z1).
+    idle_seconds: float = 0.2  # A group quiesces after this idle time (rule Z1). It is short because waking is cheap.
     leader_probe_seconds: float = 0.3  # The interval between probes of a silent leader (rule Z4).
     election_spread_seconds: float = 0.3  # Elections after a withdrawal are spread over this (rule Z5).
     # The limit per node (rule Z5). An election costs each node of the group about 0.5 ms.

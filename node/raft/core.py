@@ -473,7 +473,7 @@ def _has_recent_leader(raft: "Raft", source: int) -> bool:
     This protection applies only without support, where it takes the place of fortification.
     """
     settings = raft.settings
-    if settings.support or not settings.check_quorum or raft.leader in (0, source):
+    if settings.leases or not settings.check_quorum or raft.leader in (0, source):
         return False
     return (
         raft.leader_state is not None

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
     """Step down if a check fails. Otherwise quiesce the group or send the heartbeat that is due."""
-    if raft.settings.support and _lost_support(raft, leader):
+    if raft.settings.leases and _lost_support(raft, leader):
         step_down(raft)
     elif raft.now < raft.deadline:
         return
@@ -40,7 +40,7 @@ def _lost_quorum(raft: "Raft", leader: LeaderState) -> bool:
     It counts heartbeats instead of seconds, so that a pause of this node does not look like silent followers.
     """
     settings = raft.settings
-    if settings.support or not settings.check_quorum:
+    if settings.leases or not settings.check_quorum:
         return False
     limit = -settings.missed_heartbeats_max
     return any(quorum_value([-each.missed_heartbeats for each in half]) <= limit for half in leader.voter_sets)
@@ -63,7 +63,7 @@ def _transfer_timed_out(raft: "Raft", leader: LeaderState) -> bool:
     if not leader.transferee or raft.now < leader.transfer_deadline:
         return False
     leader.transferee, timeout_now_sent = 0, leader.timeout_now_sent
-    return timeout_now_sent and raft.settings.support and raft.may_campaign
+    return timeout_now_sent and raft.settings.leases and raft.may_campaign
 
 
 def _lost_support(raft: "Raft", leader: LeaderState) -> bool:

@@ -131,7 +131,7 @@ def is_fortifying(raft: "Raft", candidate: int) -> bool:
     A `candidate` of 0 stands for any replica. A leader with a quorum's support fortifies itself. A vote for a replica
     on the supported node is allowed.
     """
-    if not raft.settings.support:
+    if not raft.settings.leases:
         return False
     if raft.leader_state is not None:
         return candidate != raft.replica_id and has_quorum_support(raft)
@@ -170,7 +170,7 @@ def lease_until(raft: "Raft") -> float:
         return -inf
     if leader.lease_version != raft.support.version:
         leader.lease_version = raft.support.version
-        if raft.settings.support or leader.is_sole_voter():
+        if raft.settings.leases or leader.is_sole_voter():
             leader.lease_until = inf
             for half in leader.voter_sets:
                 leader.lease_until = min(
@@ -218,6 +218,6 @@ def restart_grace_until(raft: "Raft", now: float) -> float:
     have fortified a leader and crashed before its first term was durable.
     """
     configurations = [each for _, each in raft.prior_configurations] + [raft.configuration]
-    if not raft.settings.support or all(_is_sole_voter_in(raft.replica_id, each) for each in configurations):
+    if not raft.settings.leases or all(_is_sole_voter_in(raft.replica_id, each) for each in configurations):
         return NEVER
     return now + raft.settings.support_seconds if raft.term else raft.support.grace_until

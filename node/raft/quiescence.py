@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
     """Quiesce the group if it is idle and all live followers are caught up (rule Z1). Returns whether it did."""
     if (
-        not raft.settings.support
+        not raft.settings.leases
         or raft.now - leader.last_active_at < raft.settings.idle_seconds
         or not _is_idle(raft, leader)
     ):

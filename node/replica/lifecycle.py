@@ -13,7 +13,6 @@ from argosy.node.base.config import (
     LOG_RETAINED_BYTES,
     NODE_RETENTION_FACTOR,
     SMALL_LOG_BYTES,
-    NodeSettings,
 )
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
@@ -28,7 +27,6 @@ from argosy.node.protocol.replica_state import (
     encode_tombstone,
 )
 from argosy.node.protocol.state_machine import StartGroup, StateMachine, StopGroup
-from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members, decode_configuration
 from argosy.node.raft.messages import Campaign, Compact, Configuration, Entry, EntryId, HardState, Role
@@ -37,8 +35,6 @@ from argosy.node.replica.liveness import ReplicaLiveness
 from argosy.node.replica.replica import Replica
 from argosy.node.storage.disk.space import DiskSpaceMonitor, disk_monitor_of
 
-QUIESCE_AFTER_SECONDS = 0.2  # The idle time after which a group quiesces. It is short because waking is cheap.
-FOLLOWER_APPLY_BATCH_MAX = 10  # The number of small entries that a follower applies together.
 INITIAL_ENTRY_ID = EntryId(1, 1)  # The start of a new group's log. Its initial data is not in the log.
 SPLIT_CAMPAIGN_HEARTBEATS = 1.5
 PD_ELECTION_SPREAD_SECONDS = 0.1  # The placement driver is elected sooner, because all other groups need it.
@@ -75,9 +71,8 @@ class ReplicaManager:
         self._hooks = hooks
         self._liveness = liveness
         self._rng = rng
-        self._settings = raft_settings(store.settings)
         self._pd_settings = replace(
-            self._settings, election_spread_seconds=PD_ELECTION_SPREAD_SECONDS, campaigns_per_second_max=inf
+            store.settings, election_spread_seconds=PD_ELECTION_SPREAD_SECONDS, campaigns_per_second_max=inf
         )
         self.by_group: dict[int, Replica] = {}
         self.tombstones: dict[int, int] = {}
@@ -180,7 +175,7 @@ class ReplicaManager:
         store = self._store
         raft = Raft(
             replica_id, configuration, HardState(*log.hard_state), EntryId(*log.base), log.entries, applied,
-            self._settings if group_id else self._pd_settings, self._rng, store.now, self._liveness.table,
+            store.settings if group_id else self._pd_settings, self._rng, store.now, self._liveness.table,
         )  # fmt: skip
         state_machine = (
             None if machine_state is None else self._hooks.create_machine(group_id, machine_state, self._state)
@@ -437,19 +432,6 @@ def _term_at(log: RecoveredLog, index: int) -> int | None:
 def initialized_replicas(replicas: dict[int, Replica]) -> list[tuple[Replica, StateMachine]]:
     """Return each replica that has a state machine, with that machine. The others wait for their first snapshot."""
     return [(each, each.machine) for each in replicas.values() if each.machine is not None]
-
-
-def raft_settings(settings: NodeSettings) -> RaftSettings:
-    """Derive the settings of the Raft core from those of the node."""
-    return RaftSettings(
-        heartbeat_seconds=settings.heartbeat_seconds,
-        election_seconds_min=settings.election_seconds_min,
-        entries_per_append_max=settings.entries_per_append_max,
-        apply_batch_entries_max=FOLLOWER_APPLY_BATCH_MAX,
-        support=settings.leases,
-        support_seconds=settings.support_seconds,
-        idle_seconds=QUIESCE_AFTER_SECONDS,
-    )
 
 
 def initial_replica_state(configuration: Configuration, machine_state: bytes) -> bytes:

@@ -8,13 +8,14 @@ from collections.abc import Callable, Container
 from random import Random
 from typing import Any
 
-from argosy.node.base.config import ENTRIES_PER_APPEND_MAX, LOG_RETAINED_ENTRIES, NodeSettings
+from argosy.node.base.config import LOG_RETAINED_ENTRIES, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
 from argosy.node.protocol import raft_codec  # noqa: F401  # registers the Raft messages with the codec
 from argosy.node.protocol.events import Hello
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
+from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.runtime.wiring import bootstrap_data, build_store

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from argosy.node.base.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.events import FrameKind
 from argosy.node.protocol.raft_codec import encode_raft_row
+from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raft.messages import (
     Append,
     AppendReject,

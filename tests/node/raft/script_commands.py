@@ -79,7 +79,7 @@ class RaftScript:
     def do_cluster(self, command: Command) -> None:
         options, words = command.options, command.words
         settings = RaftSettings(
-            support="support" in words,
+            leases="support" in words,
             pre_vote=options.get("pre_vote") != "no",
             check_quorum=options.get("check_quorum") != "no",
             in_flight_appends_max=int(options.get("in_flight", 64)),
@@ -96,6 +96,8 @@ class RaftScript:
                         self._grant_support(one, other, 1, 100.0)
         if "leader" in options:
             self.cluster.elect(int(options["leader"]))
+            # The idle time counts from the end of the setup, so that the script starts with an active group.
+            self.cluster.raft(int(options["leader"])).leader_state.last_active_at = 0.2
             self.cluster.tick(0.2)
             self.cluster.deliver_all()
         self.cluster.observe = self._observe
@@ -190,7 +192,7 @@ class RaftScript:
     def do_status(self, command: Command) -> None:
         for _, node in sorted(self.cluster.nodes.items()):
             raft = node.raft
-            lease = f" lease={raft.lease_until:g}" if raft.leader_state and self.cluster.settings.support else ""
+            lease = f" lease={raft.lease_until:g}" if raft.leader_state and self.cluster.settings.leases else ""
             log = f"log=({raft.log.base} {raft.last_entry_id}] commit={raft.commit} applied={raft.applied}"
             self.lines.append(f"{format_state(raft)} {log} {raft.configuration}{lease}")
             for each in raft.status().progress:

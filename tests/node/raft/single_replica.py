@@ -16,14 +16,14 @@ def make_raft(
     vote: int = 0,
     configuration: Configuration = THREE_VOTERS,
     replica_id: int = 1,
-    **settings: Any,
+    leases: bool = False,
+    **options: Any,
 ) -> Raft:
     """Create a replica whose durable log has entries of these terms. Its `rng` returns 0.5, and its clock is at 0."""
     entries = [Entry(each, m.EntryKind.COMMAND, b"%d" % index) for index, each in enumerate(terms, 1)]
     hard_state = HardState(term or max(terms, default=0), vote, 0)
-    return Raft(
-        replica_id, configuration, hard_state, EntryId(0, 0), entries, 0, RaftSettings(**settings), lambda: 0.5, 0.0
-    )
+    settings = RaftSettings(leases=leases, **options)
+    return Raft(replica_id, configuration, hard_state, EntryId(0, 0), entries, 0, settings, lambda: 0.5, 0.0)
 
 
 def take_ready(raft: Raft) -> Ready:

@@ -16,7 +16,7 @@ from tests.node.raft.support_cluster import SUPPORT_SECONDS, SupportCluster
 from tests.node.raft.test_safety import Schedule
 
 STEPS = 1_200
-SETTINGS = RaftSettings(support=True, support_seconds=SUPPORT_SECONDS)
+SETTINGS = RaftSettings(support_seconds=SUPPORT_SECONDS)
 
 
 class LeaseSchedule(Schedule):

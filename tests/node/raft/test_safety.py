@@ -33,7 +33,11 @@ class Schedule:
 
     def build(self, seed: int) -> RaftCluster:
         settings = RaftSettings(
-            pre_vote=seed % 3 != 0, check_quorum=seed % 4 != 0, in_flight_appends_max=3, entries_per_append_max=3
+            leases=False,
+            pre_vote=seed % 3 != 0,
+            check_quorum=seed % 4 != 0,
+            in_flight_appends_max=3,
+            entries_per_append_max=3,
         )
         return RaftCluster(self.rng.choice((3, 3, 5)), 0, settings, self.rng.random)
 

@@ -29,7 +29,7 @@ from tests.node.raft.single_replica import (
 
 def make_fortifying_follower(terms: tuple[int, ...] = (1,), **settings: float) -> Raft:
     """Create replica 1 as a follower that fortifies replica 2 in term 1. A quorum is reachable."""
-    raft = make_raft(terms, term=1, support=True, **settings)
+    raft = make_raft(terms, term=1, leases=True, **settings)
     raft.step(m.Tick(1.0))  # The restart grace period is over (rule P6).
     give_support(raft, 2, 5)
     raft.step(receive_support(raft, 3, 1, 100.0))
@@ -39,7 +39,7 @@ def make_fortifying_follower(terms: tuple[int, ...] = (1,), **settings: float) -
 
 def make_supported_leader(acknowledged: tuple[int, ...] = (2, 3)) -> Raft:
     """Create replica 1 as the leader of term 1, with its log applied. Nodes 2 and 3 support it until 100 in epoch 1."""
-    raft = make_raft(support=True)
+    raft = make_raft(leases=True)
     for node in (2, 3):
         raft.step(receive_support(raft, node, 1, 100.0))
     elect(raft)
@@ -161,7 +161,7 @@ def test_p4_lease_lasts_as_long_as_best_quorum() -> None:
 
 
 def test_p4_lease_needs_committed_entry_of_current_term() -> None:
-    raft = make_raft((1,), term=1, support=True)
+    raft = make_raft((1,), term=1, leases=True)
     raft.step(m.Tick(1.0))
     raft.step(receive_support(raft, 2, 1, 100.0))
     elect(raft)
@@ -196,7 +196,7 @@ def test_p5_retried_election_is_not_forced() -> None:
 
 
 def test_p6_no_vote_or_campaign_during_restart_grace_period() -> None:
-    raft = make_raft((1,), term=1, support=True)
+    raft = make_raft((1,), term=1, leases=True)
     raft.step(receive_support(raft, 2, 1, 100.0))
     for message in (m.VoteRequest(5, EntryId(9, 9)), m.VoteRequest(5, EntryId(9, 9), pre_vote=True), m.TimeoutNow(5)):
         assert not deliver(raft, 2, message).messages_after_append and raft.term == 1
@@ -392,7 +392,7 @@ def test_change_to_voters_without_quorum_support_is_refused() -> None:
 
 def test_cores_of_one_node_share_support_table() -> None:
     table = SupportTable()
-    settings = make_raft(support=True).settings
+    settings = make_raft(leases=True).settings
     cores = [
         Raft(1, THREE_VOTERS, m.HardState(0, 0, 0), EntryId(0, 0), [], 0, settings, lambda: 0.5, 0.0, table)
         for _ in range(2)
@@ -413,7 +413,7 @@ def elect_supported(raft: Raft) -> None:
 
 def test_uninitialized_replica_ignores_leader_until_first_timeout() -> None:
     """A split is probably about to initialize the replica, and a reply would only cause a needless snapshot."""
-    raft = make_raft(configuration=m.Configuration(0, 1, ()), support=True)
+    raft = make_raft(configuration=m.Configuration(0, 1, ()), leases=True)
     append = m.Append(1, EntryId(1, 1), [], 0)
     raft.receive(2, append)
     assert raft.ready() is None and raft.term == 0

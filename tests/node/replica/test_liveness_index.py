@@ -78,7 +78,7 @@ class LivenessHarness:
 
     def add(self, group_id: int, voters: Iterable[int], learners: Iterable[int] = ()) -> Replica:
         configuration = Configuration(1, 9, members(voters), (), members(learners))
-        settings = RaftSettings(support=True)
+        settings = RaftSettings()
         hard, table = HardState(1, 0, 1), self.liveness.table
         raft = RecordingRaft(
             1, configuration, hard, INITIAL_ENTRY_ID, (), INITIAL_ENTRY_ID.index, settings, lambda: 0.5, self.now, table

@@ -10,7 +10,6 @@ from argosy.node.protocol.events import GroupRecord
 from argosy.node.protocol.messages import ChangeMembers, NotLeader, TransferLeader
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StartGroup, StopGroup, Wait
-from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
 from argosy.node.raft.messages import (
     Append,
@@ -228,10 +227,9 @@ class ReplicaHarness:
         self.store = FakeStore(NodeSettings(leases=support, deferred_apply_bytes=apply_later_bytes))
         self.calls = self.store.calls
         self.machine = ScriptedMachine(self.calls)
-        settings = RaftSettings(support=support)
         hard = HardState(1, 0, 1)
         self.raft = Raft(
-            1, configuration, hard, INITIAL_ENTRY_ID, (), INITIAL_ENTRY_ID.index, settings, lambda: 0.5, 0.0
+            1, configuration, hard, INITIAL_ENTRY_ID, (), INITIAL_ENTRY_ID.index, self.store.settings, lambda: 0.5, 0.0
         )
         self.raft.grace_until = 0.0  # No earlier incarnation has granted support.
         self.replica = self.store.replica = Replica(self.store, GROUP, 1, self.raft, self.machine)  # type: ignore[arg-type]

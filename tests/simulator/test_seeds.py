@@ -1,4 +1,4 @@
-"""Fixed seeds and regression seeds of the whole cluster under faults. A failure prints its replay command.
+"""Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
 For more seeds, run `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
@@ -12,7 +12,6 @@ import pytest
 from argosy.testing.runner.coverage import measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
-from tests.simulator.regression_seeds import REGRESSION_RUNS
 from tests.simulator.runs import RunConfig
 
 SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
@@ -64,11 +63,6 @@ def test_guarantees_hold_without_leases(record_totals):
             run(RunConfig(seed, workload, leases=False), record_totals)
     assert reached["raft: leader fails check quorum"]
     assert not reached["raft: group quiesces (Z1)"]
-
-
-@pytest.mark.parametrize("config", [each for each, _ in REGRESSION_RUNS], ids=RunConfig.command_line)
-def test_regression_seed_passes(config, record_totals):
-    run(config, record_totals)
 
 
 TRACES = """

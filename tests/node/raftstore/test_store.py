@@ -111,10 +111,12 @@ class Node:
         settings: NodeSettings | None = None,
         replica_state: Any = None,
         frames=(),
+        other_states=(),
         **logs: RecoveredLog,
     ) -> None:
         disk = SimDisk()
         disk.logs.update({int(group_id[1:]): log for group_id, log in logs.items()})
+        disk.replica_states.update(other_states)
         disk.replica_states[GROUP] = replica_state or (
             1,
             encode_replica_state(2, TWO_VOTERS, b"echo", INITIAL_ENTRY_ID),

@@ -5,6 +5,7 @@ from itertools import pairwise
 
 import pytest
 
+from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.nemesis import FAULT_INJECTORS
 from argosy.testing.faults.schedule import FAULT_WEIGHTS, fault_profile, generate_schedule
 from argosy.testing.runner.simulation import Simulation
@@ -77,3 +78,16 @@ def test_injected_faults_are_logged_and_counted() -> None:
     simulation.run()
     injected = [line for line in lines if line.startswith("fault ") and not line.endswith("no target")]
     assert len(injected) == sum(simulation.nemesis.counts.values()) == simulation.totals()["faults"] > 0
+
+
+def test_remaining_time_of_a_lease_is_checked_only_with_bounded_clocks() -> None:
+    def run(wild_clocks: bool) -> None:
+        simulation = Simulation(1, "ttl", seconds=6.0, nodes=1, faults=(), ranges=1, wild_clocks=wild_clocks)
+        simulation.cluster.nodes[0].set_clock_rate(1.4)
+        for client in simulation.clients:
+            client.set_clock_rate(0.6)
+        simulation.run()
+
+    run(wild_clocks=True)
+    with pytest.raises(Violation, match=r"time remaining|key"):
+        run(wild_clocks=False)

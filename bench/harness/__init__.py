@@ -9,9 +9,9 @@ application would and therefore needs more CPU. Both verify every reply.
 - `etcd`: an etcd cluster as a baseline, loaded by h2load.
 - `postgres`: a temporary PostgreSQL server as a baseline.
 - `processes`: CPU and memory accounting from /proc, free ports and cleanup.
-- `load_processes`: the start, control and end of load generators that run as child processes.
-- `runner`: closed and open loops that run workloads through the client library.
+- `closed_loop`: the loop of a client, with its latencies.
+- `runner`: workloads that check their own history, through the client library in this process.
 - `compiled_build`: the switch to the mypyc build in a clone.
-- `steady`: a continuous load from several processes.
+- `steady`: load from child processes, continuous or in separate runs.
 - `wire`: clients and load generators that speak a wire protocol directly.
 """

@@ -6,10 +6,12 @@ from typing import Any
 from argosy.bench.results.errors import BenchFailed
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.errors import ArgosyError
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ListNodes, NodeStatus, RangeStatus
 from argosy.runtime import remote
+from argosy.txn.client.database import KvDatabase
 
 SPLIT_SECONDS_MAX = 90.0
 BACKOFF_SECONDS_MIN = 0.05
@@ -34,6 +36,14 @@ class ClusterAdmin:
         if isinstance(reply, Refused):
             raise BenchFailed(f"{message}: {reply.reason}")
         return reply
+
+    def run(self, operation: Callable[[KvDatabase], Coro[object]]) -> None:
+        """Run an operation on a connection of its own. Raises BenchFailed."""
+        try:
+            with remote.open_connection(self.address(), self.tls_dir) as (connection, driver):
+                driver.run(operation(connection.core))
+        except ArgosyError as error:
+            raise BenchFailed(str(error)) from error
 
     def nodes(self) -> tuple[NodeStatus, ...]:
         """Return the status of every node, as the placement driver sees it."""

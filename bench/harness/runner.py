@@ -6,16 +6,16 @@ the result of `measure` includes its CPU usage.
 """
 
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import chain
 from typing import Any
 
 import trio
 from trio.lowlevel import enable_ki_protection
 
+from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.harness.processes import CpuMeter
 from argosy.bench.results.console import ProgressFn
@@ -40,7 +40,7 @@ ExecuteFn = Callable[[Operation], Awaitable[Any]]
 
 @asynccontextmanager
 @enable_ki_protection
-async def connect_client(address: str) -> AsyncIterator[ExecuteFn]:
+async def _connect_client(address: str) -> AsyncIterator[ExecuteFn]:
     """Connect to the cluster and yield a function that runs operations. Ctrl-C is delivered only between steps."""
     connection = remote.ClusterConnection(address, None)
     async with connected_runner(connection, TrioHost()) as runner:
@@ -51,7 +51,7 @@ async def connect_client(address: str) -> AsyncIterator[ExecuteFn]:
 @enable_ki_protection
 async def _connect_clients(cluster: ProcessCluster, count: int) -> AsyncIterator[list[ExecuteFn]]:
     async with AsyncExitStack() as stack:
-        yield [await stack.enter_async_context(connect_client(cluster.address())) for _ in range(count)]
+        yield [await stack.enter_async_context(_connect_client(cluster.address())) for _ in range(count)]
 
 
 @contextmanager
@@ -63,25 +63,9 @@ def loaded(cluster: ProcessCluster, workload: Workload) -> Iterator[None]:
 
 
 async def _run_once(address: str, operation: Operation) -> None:
-    async with connect_client(address) as execute:
+    async with _connect_client(address) as execute:
         with trio.fail_after(FINISH_SECONDS_MAX):
             await execute(operation)
-
-
-@dataclass(slots=True)
-class LatencyRecorder:
-    """The latencies of one run in microseconds, by operation. Clients record them only while `recording` is set."""
-
-    current_operations: Mapping[int, str]
-    latencies: dict[str, list[float]] = field(default_factory=dict)
-    completed: int = 0
-    recording: bool = False
-    stopped: bool = False
-
-    def record(self, client: int, seconds: float) -> None:
-        """Record a finished step under the client's current operation."""
-        self.completed += 1
-        self.latencies.setdefault(self.current_operations.get(client, ""), []).append(seconds * 1e6)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,31 +93,50 @@ def measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig, progr
 
 
 async def _measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig, progress: ProgressFn) -> RunResult:
-    recorder = LatencyRecorder(load.current_operations)
-    async with _connect_clients(cluster, load.connections) as executors:
-        async with trio.open_nursery() as nursery:
-            for number in range(load.connections * load.inflight):
-                nursery.start_soon(_client_loop, executors[number % load.connections], workload, number + 1, recorder)
-            await trio.sleep(WARMUP_SECONDS)
-            meter = CpuMeter(cluster.pids)
-            recorder.recording = True
-            while (elapsed := time.perf_counter() - meter.started) < load.seconds or not recorder.completed:
-                progress(f"{workload.name}: {elapsed:.1f} of {load.seconds:g} s, {recorder.completed:,} operations")
-                await trio.sleep(min(PROGRESS_INTERVAL_SECONDS, max(0.01, load.seconds - elapsed)))
-            recorder.stopped = True
-        usage = meter.usage()
+    loop = ClosedLoop()
+    operations: list[str] = []  # The operation of each latency.
+
+    def steps(client: int) -> Iterator[None]:
+        for _ in loop.steps():
+            yield
+            operations.append(load.current_operations.get(client, ""))
+
+    async with running_clients(cluster, workload, load.connections, load.connections * load.inflight, steps):
+        await trio.sleep(WARMUP_SECONDS)
+        meter, warmup_steps = CpuMeter(cluster.pids), len(loop.take())
+        while (elapsed := time.perf_counter() - meter.started) < load.seconds or not loop.latencies:
+            progress(f"{workload.name}: {elapsed:.1f} of {load.seconds:g} s, {len(loop.latencies):,} operations")
+            await trio.sleep(min(PROGRESS_INTERVAL_SECONDS, max(0.01, load.seconds - elapsed)))
+        loop.stopped, usage, latencies = True, meter.usage(), loop.take()
     _require_success(workload)
-    run = usage.as_run(recorder.completed, chain.from_iterable(recorder.latencies.values()))
-    return replace(run, by_operation=recorder.latencies) if load.current_operations else run
+    by_operation: dict[str, list[float]] = {}
+    for name, latency in zip(operations[warmup_steps:], latencies, strict=False):
+        by_operation.setdefault(name, []).append(latency)
+    return replace(
+        usage.as_run(len(latencies), latencies), by_operation=by_operation if load.current_operations else {}
+    )
 
 
-async def _client_loop(execute: ExecuteFn, workload: Workload, number: int, recorder: LatencyRecorder) -> None:
-    step = partial(workload.step, number)
-    while not recorder.stopped:
-        started = time.perf_counter()
-        await execute(step)
-        if recorder.recording:
-            recorder.record(number, time.perf_counter() - started)
+@asynccontextmanager
+@enable_ki_protection
+async def running_clients(
+    cluster: ProcessCluster,
+    workload: Workload,
+    connections: int,
+    clients: int,
+    steps: Callable[[int], Iterable[object]],
+) -> AsyncIterator[None]:
+    """Run clients 1 to `clients`, each with one step for every item of `steps(client)`. The block waits for them."""
+
+    async def run_client(execute: ExecuteFn, client: int) -> None:
+        step = partial(workload.step, client)
+        for _ in steps(client):
+            await execute(step)
+
+    async with _connect_clients(cluster, connections) as executors, trio.open_nursery() as nursery:
+        for number in range(clients):
+            nursery.start_soon(run_client, executors[number % connections], number + 1)
+        yield
 
 
 Sample = tuple[float, float]  # A request's due time and its latency from that time, in seconds.

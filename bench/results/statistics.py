@@ -138,6 +138,16 @@ def ratio_row(ours: ResultRow, theirs: ResultRow) -> ResultRow:
     return row | {"runs": pairs}
 
 
+def unpaired_ratio(metric: str, over: ResultRow, under: ResultRow) -> ResultRow:
+    """Return the ratio of one metric of two rows whose runs did not alternate. Its spread pairs the extremes."""
+    ours, theirs = over["runs"][metric], under["runs"][metric]
+    return {
+        metric: round(over[metric] / max(1, under[metric]), 2),
+        f"{metric}_min": round(min(ours) / max(1, *theirs), 2),
+        f"{metric}_max": round(max(ours) / max(1, min(theirs)), 2),
+    }
+
+
 def _round_ratio(ratio: float) -> float:
     """Round to two decimal places, or three for a small ratio."""
     return round(ratio, 2 if ratio >= SMALL_RATIO else 3)

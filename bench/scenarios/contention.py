@@ -4,13 +4,13 @@ The clients are asyncio tasks that use the public API. They are spread over seve
 """
 
 import asyncio
-import time
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from statistics import fmean, median
 
 import argosy
 from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
 from argosy.bench.harness.processes import CpuMeter
 from argosy.bench.results.console import ProgressFn
@@ -32,28 +32,22 @@ class ContentionParams:
     runs: int = 3
 
 
-class _Load:
-    """One closed-loop run. It records the transactions that end while `recording` is set."""
+class _Load(ClosedLoop):
+    """One run, with the counts of its attempts and commits."""
 
-    def __init__(self) -> None:
-        self.latencies: list[float] = []
-        self.attempts = self.commits = 0
-        self.recording = self.stopped = False
+    attempts = commits = 0
 
     async def increment(self, tx: AsyncTransaction) -> None:
         self.attempts += 1
         tx.put(KEY, b"%d" % (int(await tx.get(KEY, b"0")) + 1))
 
     async def run_client(self, database: AsyncDatabase) -> None:
-        while not self.stopped:
-            started = time.perf_counter()
+        for _ in self.steps():
             try:
                 await database.run(self.increment)
             except argosy.Aborted as error:
                 raise BenchFailed(f"a transaction starved: {error}") from error
             self.commits += 1
-            if self.recording:
-                self.latencies.append((time.perf_counter() - started) * 1e6)
 
 
 async def _measure(cluster: ProcessCluster, params: ContentionParams, clients: int) -> tuple[RunResult, float]:
@@ -67,16 +61,15 @@ async def _measure(cluster: ProcessCluster, params: ContentionParams, clients: i
         await databases[0].put(KEY, "0")
         tasks = asyncio.gather(*[load.run_client(databases[each % len(databases)]) for each in range(clients)])
         await asyncio.sleep(min(WARMUP_SECONDS, params.seconds))
-        meter, load.recording = CpuMeter(cluster.pids), True
+        meter, load.latencies = CpuMeter(cluster.pids), []
         await asyncio.wait([tasks], timeout=params.seconds)
         while not tasks.done() and not load.latencies:
             await asyncio.wait([tasks], timeout=params.seconds)
-        load.recording, load.stopped = False, True
-        usage = meter.usage()
+        load.stopped, usage, latencies = True, meter.usage(), load.take()
         await tasks
         if await databases[0].get(KEY) != b"%d" % load.commits:
             raise BenchFailed(f"the counter differs from the {load.commits} committed increments")
-    return usage.as_run(len(load.latencies), load.latencies), load.attempts / load.commits
+    return usage.as_run(len(latencies), latencies), load.attempts / load.commits
 
 
 def _summarize(peer: str, shape: ResultRow, measured: list[tuple[RunResult, float]]) -> ResultRow:

@@ -1,24 +1,21 @@
-"""`argosy bench kv`: autocommit puts or gets against a local cluster, optionally compared with etcd.
-
-This module looks up the routes, controls the process of `bench/harness/wire/load_generator.py`, and samples the CPU
-time of the nodes before and after each run.
-"""
+"""`argosy bench kv`: autocommit puts or gets against a local cluster, optionally compared with etcd."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
+from itertools import cycle, islice
 
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
-from argosy.bench.harness.load_processes import Worker, exchange, load_processes
-from argosy.bench.harness.processes import CpuMeter
-from argosy.bench.harness.wire.load_generator import GeneratorConfig
+from argosy.bench.harness.steady.load import measure_run
+from argosy.bench.harness.steady.processes import load_processes
+from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
-from argosy.bench.workloads.keys import KEY_DIGITS, KEY_SPACE_SIZE, split_keys
+from argosy.bench.workloads.keys import KEY_DIGITS, KEY_SPACE_SIZE, expected_value, split_keys
+from argosy.bench.workloads.spread import KeyLayout
 from argosy.ranges.base.keys import MAX_KEY, USER_SPACE
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse
 
@@ -51,24 +48,19 @@ def closed_loop(cluster: ProcessCluster, params: KvParams) -> Iterator[Callable[
 
     The function raises BenchFailed if a reply was wrong or a refusal.
     """
-    created_ts, routes = cluster.request(GetTimestamps(1)).first, lookup_routes(cluster, params.ranges)
-    config = GeneratorConfig(
-        params.operation, params.connections, params.inflight, KEYS_PER_RANGE, params.seed, created_ts, routes
-    )
-    with load_processes("argosy.bench.harness.wire.load_generator", [config]) as workers:
-        yield partial(_measure_run, cluster, workers)
+    if params.operation == "get":
+        keys = KeyLayout(params.ranges).keys(KEYS_PER_RANGE)
+        cluster.run(lambda database: database.bulk_load((key, expected_value(key)) for key in keys))
+    inflight = params.connections * params.inflight
+    spec = LoadSpec("wire", params.operation, "", inflight, params.ranges, seed=params.seed, keys=KEYS_PER_RANGE)
+    with load_processes(with_routes(cluster, spec, params.connections)) as (worker,):
+        yield partial(measure_run, worker, cluster.pids)
 
 
-def _measure_run(cluster: ProcessCluster, workers: list[Worker], seconds: float) -> RunResult:
-    meter = CpuMeter(cluster.pids)
-    (row,) = exchange(workers, [str(seconds)])
-    usage = replace(meter.usage(), seconds=row["seconds"], load=row["cpu_seconds"])
-    if row["refused"]:
-        raise BenchFailed(
-            f"{row['refused']} of {row['requests']} requests were refused because a leader moved during the "
-            "run; run the benchmark again"
-        )
-    return usage.as_run(row["requests"], row["latencies"])
+def with_routes(cluster: ProcessCluster, spec: LoadSpec, connections: int) -> LoadSpec:
+    """Return the load for the wire protocol generator, with `connections` connections to the leaders in turn."""
+    routes = [asdict(each) for each in islice(cycle(lookup_routes(cluster, spec.ranges)), connections)]
+    return replace(spec, client="wire", routes=routes, created_ts=cluster.request(GetTimestamps(1)).first)
 
 
 def lookup_routes(cluster: ProcessCluster, ranges: int) -> list[LoadRoute]:

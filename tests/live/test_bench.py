@@ -9,7 +9,7 @@ import sys
 
 from argosy.bench.harness.processes import child_pids
 from argosy.bench.results import console
-from argosy.bench.scenarios import ycsb
+from argosy.bench.scenarios import kv, ycsb
 from argosy.bench.scenarios.coordination import etcd_api
 
 
@@ -22,6 +22,14 @@ def test_ycsb_mixes_are_measured_and_verified():
         assert row["cpu_us_per_request_all"] >= 0
         assert sum(each["count"] for each in row["by_operation"].values()) >= 1
         assert "per_second" in console.flatten_row(row)
+
+
+def test_gets_are_loaded_and_measured_in_separate_runs(monkeypatch):
+    monkeypatch.setattr(kv, "KEYS_PER_RANGE", 50)
+    monkeypatch.setattr(kv, "WARMUP_SECONDS", 0.01)
+    params = kv.KvParams(nodes=1, connections=3, inflight=2, ranges=1, operation="get", seconds=0.05, runs=2)
+    (row,) = kv.run(params, None, lambda text: None)
+    assert [rate > 0 for rate in row["runs"]["per_second"]] == [True, True]
 
 
 def test_etcd_api_is_measured_on_each_installed_system():

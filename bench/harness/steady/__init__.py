@@ -1,8 +1,10 @@
-"""A closed-loop load from several processes that runs without a break, and is sampled while it runs.
+"""A closed-loop load from child processes, which runs without a break or in separate runs.
 
-A load that stops between runs would count its ramp-up and its drain, which matter when latencies are long.
+Separate runs leave the machine to a baseline in between. They count the ramp-up and the drain of the load, which matter
+when latencies are long.
 
-- `load`: `steady_load`, which starts the processes and combines their samples.
+- `load`: the measurement of both kinds of load.
+- `processes`: the start, control and end of the processes.
 - `worker`: one such process.
 - `sources`: the clients that a worker can use.
 """

@@ -1,17 +1,16 @@
-"""Starts the load processes, and combines their samples with the CPU time of the servers."""
+"""Combines the samples of the load processes with the CPU time of the servers."""
 
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from argosy.bench.harness.load_processes import Worker, exchange, load_processes
-from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
+from argosy.bench.harness.processes import CpuMeter, cpu_seconds, system_busy_seconds
+from argosy.bench.harness.steady.processes import Worker, exchange, load_processes
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
 
-DRAIN_SECONDS_MAX = 15.0
 STALL_SECONDS_MAX = 30.0
 STALL_POLL_SECONDS = 0.25
 
@@ -38,17 +37,26 @@ class LoadSample:
 
 @contextmanager
 def steady_load(spec: LoadSpec, processes: int = 1, server_pids: Sequence[int] = ()) -> Iterator["SteadyLoad"]:
-    """Divide a load among `processes` processes, and run it during the block. `server_pids` are sampled with it.
-
-    The steps in flight end with the block, so that no write arrives after the caller's checks or cleanup.
-    """
-    count = min(processes, spec.inflight)
-    specs = [
-        replace(spec, inflight=(spec.inflight + index) // count, seed=spec.seed * 1000 + index)
-        for index in range(count)
-    ]
-    with load_processes("argosy.bench.harness.steady.worker", specs, DRAIN_SECONDS_MAX) as workers:
+    """Run a load from `processes` processes during the block. `server_pids` are sampled with it."""
+    with load_processes(spec, processes) as workers:
+        exchange(workers, "start")
         yield SteadyLoad(workers, server_pids)
+
+
+def measure_run(worker: Worker, server_pids: Sequence[int], seconds: float) -> RunResult:
+    """Start a load, stop it after `seconds`, and return that run. Raises BenchFailed for a wrong reply or a refusal."""
+    exchange([worker], "sample")  # This waits until the process is ready.
+    meter = CpuMeter(server_pids)
+    exchange([worker], "start")
+    time.sleep(seconds)
+    (sample,) = exchange([worker], "stop")
+    usage = replace(meter.usage(), seconds=sample["seconds"], load=sample["cores"] * sample["seconds"])
+    if sample["failed"]:
+        raise BenchFailed(
+            f"{sample['failed']} of {sample['count']} requests were refused because a leader moved during the "
+            "run; run the benchmark again"
+        )
+    return usage.as_run(sample["count"], sample["latencies"])
 
 
 class SteadyLoad:
@@ -67,9 +75,7 @@ class SteadyLoad:
         time.sleep(max(0.0, before[0] + seconds - time.monotonic()))
         while True:
             self._last = self._read_counters()
-            replies, elapsed = exchange(self._workers, [""] * len(self._workers)), self._last[0] - before[0]
-            if errors := [error for reply in replies for error in reply["errors"]]:
-                raise BenchFailed(errors[0])
+            replies, elapsed = exchange(self._workers, "sample"), self._last[0] - before[0]
             failed += sum(reply["failed"] for reply in replies)
             if not until_success or any(reply["latencies"] for reply in replies):
                 break

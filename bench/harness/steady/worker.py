@@ -1,6 +1,7 @@
-"""A load process. The first line of its input is a `LoadSpec` as JSON, and each further line asks for a sample.
+"""A load process. The first line of its input is a `LoadSpec` as JSON, and each further line is a command.
 
-It answers every line with one JSON line. When the input ends, it lets the steps in flight finish, and exits.
+The commands are `start`, `stop` and `sample`. The process answers each with one line of JSON, which describes the load
+since the previous one. On `stop` and at the end of the input, it first lets the steps in flight finish.
 """
 
 import json
@@ -9,43 +10,49 @@ import sys
 import threading
 import time
 
-from argosy.bench.harness.steady.sources import SOURCES, LoadSpec, Source
+from argosy.bench.harness.steady.sources import SOURCES, LoadSpec, Source, WireSource
 from argosy.node.base.clock import Clock
 from argosy.node.drivers.gc_tuning import GcTuner
 
-LATENCIES_MAX = 2_000  # Sorting and encoding more of them would disturb the load.
+LATENCIES_MAX = 2_000  # Sorting and encoding more of them would disturb a running load.
 
 
-def _run(source: Source, errors: list[str]) -> None:
+def _run(source: Source | WireSource, errors: list[str]) -> None:
     try:
         source.run()
-    except (Exception, SystemExit) as error:
+    except Exception as error:
         errors.append(str(error) or repr(error))
 
 
 def main() -> None:
-    """Run the load in a thread, and answer requests for samples."""
+    """Run the load in a thread, and answer the commands."""
     GcTuner(Clock()).install()
     spec = LoadSpec(**json.loads(sys.stdin.readline()))
     source = SOURCES[spec.client](spec)
     errors: list[str] = []
-    thread = threading.Thread(target=_run, args=(source, errors), daemon=True)
-    thread.start()
+    thread = threading.Thread()
     last_time, last_cpu, last_failed = time.perf_counter(), time.process_time(), 0
-    print("{}", flush=True)
-    for _ in sys.stdin:
-        (latencies, failed), now, cpu = source.take(), time.perf_counter(), time.process_time()
+    for command in map(str.strip, sys.stdin):
+        if command == "stop":
+            source.stopped = True
+            thread.join()
+        latencies, failed, now, cpu = source.take(), source.failed, time.perf_counter(), time.process_time()
+        stride = 1 if source.stopped else len(latencies) // LATENCIES_MAX + 1
         sample = {
             "count": len(latencies),
-            "latencies": [round(each) for each in latencies[:: len(latencies) // LATENCIES_MAX + 1]],
+            "latencies": [round(each) for each in latencies[::stride]],
+            "seconds": now - last_time,
             "cores": (cpu - last_cpu) / (now - last_time),
             "failed": failed - last_failed,
             "errors": errors,
         }
         last_time, last_cpu, last_failed = now, cpu, failed
         print(json.dumps(sample), flush=True)
+        if command == "start":
+            source.stopped, thread = False, threading.Thread(target=_run, args=(source, errors), daemon=True)
+            thread.start()
     source.stopped = True
-    if source.drains:
+    if thread.is_alive():
         thread.join()
     os._exit(0)
 

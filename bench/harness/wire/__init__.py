@@ -1,7 +1,6 @@
 """Clients that speak a wire protocol directly, so that the load needs little CPU.
 
 - `wire_client`: a minimal Argosy client with pre-encoded requests.
-- `load_generator`: a closed-loop generator of puts and gets that runs as its own process.
-- `open_loop`: a generator of puts and gets at a fixed rate.
+- `load_generator`: puts and gets in a closed loop, or at a fixed rate.
 - `grpc_client`: a minimal gRPC client, for loads on etcd that h2load cannot send.
 """

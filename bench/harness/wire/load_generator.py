@@ -1,19 +1,18 @@
-"""A lightweight closed-loop load generator that runs as its own process and verifies every reply.
+"""A generator of puts or gets that speaks the wire protocol with pre-encoded requests, and verifies every reply.
 
-It keeps a fixed number of requests in flight on each connection, and speaks the wire protocol with pre-encoded request
-templates. Standard input carries the configuration as one JSON line, and then one line per run with its duration in
-seconds. The generator answers each line with one JSON line.
+The client library needs about as much CPU for a get as a node does. It would not fit beside nine nodes, and cannot
+offer ten times what a cluster sustains.
 """
 
-import json
 import os
 import random
 import select
-import sys
 import time
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache, partial
 
+from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.wire.wire_client import (
     OVERLOADED_BODY,
     LoadRoute,
@@ -21,176 +20,153 @@ from argosy.bench.harness.wire.wire_client import (
     WireConnection,
     is_retryable_reply,
 )
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.workloads.keys import VALUE_BYTES, expected_value, numeric_key
 from argosy.node.base.codec import decode, encode
 
 DRAIN_SECONDS_MAX = 15.0
-WRITES_PER_FRAME = 256
+CACHED_KEYS = 1 << 16
+BATCH_SECONDS = 0.01  # The requests of an open loop that became due in this time leave together.
+BATCH_MAX = 20_000  # An open loop that has fallen behind catches up in parts, and reads replies in between.
+UNSENT_BYTES_MAX = 1 << 20  # A connection with more unsent bytes skips its requests, and they count as not offered.
 
 
 @dataclass(slots=True)
-class GeneratorConfig:
-    """The operation and concurrency of a load. `keys` is the number of keys per route."""
+class OpenLoopResult:
+    """The counts of one run. `latencies` are the seconds of the requests that succeeded within the deadline."""
 
-    operation: str
-    connections: int
-    inflight: int
-    keys: int
-    seed: int
-    created_ts: int
-    routes: list[LoadRoute]
+    offered: int = 0
+    latencies: list[float] = field(default_factory=list)
 
 
-class LoadGenerator:
-    """A set of connections that runs the load. `latencies` holds those of the current run, in microseconds."""
+class LoadGenerator(ClosedLoop):
+    """One connection for each of the `routes`, with `keys` keys each. `created_ts` is a recent timestamp.
 
-    def __init__(self, config: GeneratorConfig) -> None:
-        self._config = config
-        self._rng = random.Random(config.seed)
-        self._txn_id_prefix = os.urandom(8)
-        self._request_id = self._txn_counter = 0
-        self._stopping = False
-        self._is_put = config.operation == "put"
+    A request's id determines its key, as the remainder of a division by `keys`, and also its transaction id. `failed`
+    counts the refusals, apart from those of admission control.
+    """
+
+    def __init__(self, routes: Sequence[LoadRoute], keys: int, operation: str, created_ts: int) -> None:
+        super().__init__()
+        self._keys, self._is_put = keys, operation == "put"
         self._template = RequestTemplate.put(VALUE_BYTES) if self._is_put else RequestTemplate.get(VALUE_BYTES)
-        # The latest commit timestamp received, which becomes the `created_ts` of the next put.
-        self._last_commit_ts = encode(config.created_ts)
-        self.latencies: list[float] = []
-        self.refused = 0
+        self._created_ts = encode(created_ts)  # The commit timestamp of each put replaces it.
+        self._txn_id_prefix = os.urandom(8)
+        self._sent = 0
+        cached = lru_cache(CACHED_KEYS // len(set(routes)))
+        self._suffixes = {route: cached(partial(self._encode_suffix, route)) for route in routes}
         self._poller = select.epoll()
-        self._connections = [
-            WireConnection(config.routes[index % len(config.routes)]) for index in range(config.connections)
-        ]
-        for each in self._connections:
+        self._connections = {each.socket.fileno(): each for each in map(WireConnection, routes)}
+        for each in self._connections.values():
             each.socket.setblocking(False)
             self._poller.register(each.socket, select.EPOLLIN)
-        self._by_fd = {each.socket.fileno(): each for each in self._connections}
 
-    def run(self, seconds: float) -> dict[str, Any]:
-        """Send load for `seconds`, wait for the outstanding replies, and return the results of the run."""
-        self.latencies, self.refused, self._stopping = [], 0, False
-        cpu = time.process_time()
-        started = time.perf_counter()
-        stop = started + seconds
-        for each in self._connections:
-            self._submit(each, self._config.inflight, started)
-        running = True
-        while running:
-            self._poll()
-            now = time.perf_counter()
-            self._stopping = now >= stop
-            running = not self._stopping or any(each.in_flight for each in self._connections)
-            if now > stop + DRAIN_SECONDS_MAX:
-                raise SystemExit(f"{sum(len(each.in_flight) for each in self._connections)} requests received no reply")
-        elapsed = time.perf_counter() - started
-        return {
-            "requests": len(self.latencies),
-            "seconds": elapsed,
-            "latencies": sorted(round(each) for each in self.latencies),
-            "cpu_seconds": time.process_time() - cpu,
-            "refused": self.refused,
-        }
+    def close(self) -> None:
+        """Close the connections."""
+        self._poller.close()
+        for each in self._connections.values():
+            each.socket.close()
 
-    def preload(self) -> None:
-        """Write every key of every route once, so that gets find a value."""
-        put = RequestTemplate.put(VALUE_BYTES)
-        for route in self._config.routes:
-            connection = WireConnection(route)
-            numbers = key_numbers(route, self._config.keys)
-            for index in range(0, len(numbers), WRITES_PER_FRAME):
-                bodies = [
-                    self._encode_request(put, number, write=True)
-                    for number in numbers[index : index + WRITES_PER_FRAME]
-                ]
-                for _, body in connection.exchange(list(enumerate(bodies))):
-                    if not put.is_expected_reply(body, b""):
-                        raise SystemExit(f"unexpected reply while loading the keys: {decode(body)}")
-            connection.socket.close()
+    def run_closed(self, inflight: int, rng: random.Random) -> None:
+        """Keep `inflight` requests for random keys in flight on each connection, until `stopped` is set."""
+        sent_at: dict[int, float] = {}
+        keys, draw = self._keys, rng.random
 
-    def _poll(self) -> None:
-        for fd, mask in self._poller.poll(1.0):
-            connection = self._by_fd[fd]
+        def submit(connection: WireConnection, count: int, now: float) -> None:
+            request_ids = [number * keys + int(draw() * keys) for number in range(self._sent, self._sent + count)]
+            self._sent += count
+            sent_at.update(dict.fromkeys(request_ids, now))
+            self._send(connection, request_ids)
+
+        running_at = time.perf_counter()
+        for each in self._connections.values():
+            submit(each, inflight, running_at)
+        while sent_at:
+            for connection in self._readable(1.0):
+                replies, now = connection.read_replies(), time.perf_counter()
+                for request_id, body in replies:
+                    latency = now - sent_at.pop(request_id)
+                    if self._succeeded(connection.route, request_id, body):
+                        self.latencies.append(latency * 1e6)
+                if replies and not self.stopped:
+                    running_at = now
+                    submit(connection, len(replies), now)
+            if self.stopped and time.perf_counter() > running_at + DRAIN_SECONDS_MAX:
+                raise BenchFailed(f"{len(sent_at)} requests received no reply")
+
+    def run_open(self, rate: float, seconds: float, deadline: float) -> OpenLoopResult:
+        """Offer `rate` requests per second for `seconds`, and wait `deadline` seconds for the last replies.
+
+        There is no send window and no retry, so the nodes face the whole rate. Request n is due after n / `rate`
+        seconds. Its latency counts from then, and so includes any time that it spent waiting to be sent.
+        """
+        result, count = OpenLoopResult(), len(self._connections)
+        started, sent, send_at = time.perf_counter(), 0, 0.0
+        while (elapsed := time.perf_counter() - started) < seconds + deadline:
+            if send_at <= elapsed < seconds:
+                due = min(int(elapsed * rate), sent + BATCH_MAX)
+                for index, connection in enumerate(self._connections.values()):
+                    request_ids = range(sent + (index - sent) % count, due, count)
+                    if request_ids and len(connection.unsent) <= UNSENT_BYTES_MAX:
+                        self._send(connection, request_ids)
+                        result.offered += len(request_ids)
+                sent, send_at = due, elapsed + BATCH_SECONDS
+            for connection in self._readable(BATCH_SECONDS / 2):
+                replies, elapsed = connection.read_replies(include_returned=False), time.perf_counter() - started
+                for request_id, body in replies:
+                    if body != OVERLOADED_BODY and self._succeeded(connection.route, request_id, body):
+                        result.latencies.append(elapsed - request_id / rate)
+        result.latencies = [each for each in result.latencies if each <= deadline]
+        return result
+
+    def _readable(self, timeout: float) -> Iterator[WireConnection]:
+        """Wait for the connections, send what they have left, and yield those that are readable or broken."""
+        for fd, mask in self._poller.poll(timeout):
+            connection = self._connections[fd]
             if mask & select.EPOLLOUT:
                 connection.flush()
                 if not connection.unsent:
                     self._poller.modify(connection.socket, select.EPOLLIN)
-            if mask & ~select.EPOLLOUT:  # Readable, or in an error state.
-                self._receive(connection)
+            if mask & ~select.EPOLLOUT:
+                yield connection
 
-    def _receive(self, connection: WireConnection) -> None:
-        replies = connection.read_replies()
-        now = time.perf_counter()
-        for request_id, body in replies:
-            sent_at, number = connection.in_flight.pop(request_id)
-            if self._check_reply(body, number):
-                self.latencies.append((now - sent_at) * 1e6)
-                if self._is_put:
-                    self._last_commit_ts = self._template.commit_ts_bytes(body)
-        if replies and not self._stopping:
-            self._submit(connection, len(replies), now)
-
-    def _check_reply(self, body: bytes, number: int) -> bool:
-        """Return whether this is the expected reply. Counts a retryable refusal, and exits on a wrong reply."""
-        if self._template.is_expected_reply(body, b"" if self._is_put else expected_value(numeric_key(number))):
-            return True
-        if body == OVERLOADED_BODY:  # The node's admission limit is exceeded; the next request replaces this one.
-            return False
-        self.refused += 1
-        if not is_retryable_reply(body):
-            raise SystemExit(f"unexpected reply to the request for key {number}: {decode(body)}")
-        return False
-
-    def _submit(self, connection: WireConnection, count: int, now: float) -> None:
-        """Send `count` new requests in one frame."""
-        route, rng, keys = connection.route, self._rng.random, self._config.keys
-        step = _key_stride(route, keys)
-        rows = []
-        for _ in range(count):
-            number = route.first + int(rng() * keys) * step
-            self._request_id += 1
-            connection.in_flight[self._request_id] = (now, number)
-            rows.append(
-                (
-                    self._request_id,
-                    route.group_id,
-                    route.range_version,
-                    self._encode_request(self._template, number, self._is_put),
-                )
-            )
+    def _send(self, connection: WireConnection, request_ids: Sequence[int]) -> None:
+        """Send the requests with these ids in one frame."""
+        route, keys = connection.route, self._keys
+        group_id, version, suffix = route.group_id, route.range_version, self._suffixes[route]
+        if self._is_put:
+            before_id, before_ts = self._template.fragments[:2]
+            head, middle, join = before_id + self._txn_id_prefix, before_ts + self._created_ts, b"".join
+            rows = [(n, group_id, version, join((head, n.to_bytes(8), middle, suffix(n % keys)))) for n in request_ids]
+        else:
+            rows = [(n, group_id, version, suffix(n % keys)) for n in request_ids]
         connection.send(rows)
         if connection.unsent:
             self._poller.modify(connection.socket, select.EPOLLIN | select.EPOLLOUT)
 
-    def _encode_request(self, template: RequestTemplate, number: int, write: bool) -> bytes:
-        key = numeric_key(number)
-        if not write:
-            return template.render(b"", b"", key, b"")
-        self._txn_counter += 1
-        return template.render(
-            self._txn_id_prefix + self._txn_counter.to_bytes(8, "big"), self._last_commit_ts, key, expected_value(key)
-        )
+    def _encode_suffix(self, route: LoadRoute, index: int) -> bytes:
+        """Return the end of a request, which depends only on its key. For a get, that is the whole request."""
+        key = route_key(route, self._keys, index)
+        if not self._is_put:
+            return self._template.render(b"", b"", key, b"")
+        _, _, before_key, before_value, end = self._template.fragments
+        return b"".join((before_key, key, before_value, expected_value(key), end))
+
+    def _succeeded(self, route: LoadRoute, request_id: int, body: bytes) -> bool:
+        """Return whether this is the expected reply, and not a refusal. Raises BenchFailed for a wrong reply."""
+        value = b"" if self._is_put else expected_value(route_key(route, self._keys, request_id))
+        if self._template.is_expected_reply(body, value):
+            if self._is_put:
+                self._created_ts = self._template.commit_ts_bytes(body)
+            return True
+        if body != OVERLOADED_BODY:
+            if not is_retryable_reply(body):
+                key = route_key(route, self._keys, request_id)
+                raise BenchFailed(f"unexpected reply to the request for key {key!r}: {decode(body)}")
+            self.failed += 1
+        return False
 
 
-def _key_stride(route: LoadRoute, keys: int) -> int:
-    """Return the distance between the numbers of two consecutive keys."""
-    return (route.last - route.first) // keys or 1
-
-
-def key_numbers(route: LoadRoute, keys: int) -> list[int]:
-    """Return the numbers of `keys` keys that are spread evenly over a route."""
-    return [route.first + index * _key_stride(route, keys) for index in range(keys)]
-
-
-def main() -> None:
-    """Read the configuration, then do one run per input line."""
-    options = json.loads(sys.stdin.readline())
-    routes = [LoadRoute(**each) for each in options.pop("routes")]
-    generator = LoadGenerator(GeneratorConfig(routes=routes, **options))
-    if options["operation"] == "get":
-        generator.preload()
-    print("{}", flush=True)
-    for line in sys.stdin:
-        print(json.dumps(generator.run(float(line))), flush=True)
-
-
-if __name__ == "__main__":
-    main()
+def route_key(route: LoadRoute, keys: int, request_id: int) -> bytes:
+    """Return a request's key, which is one of `keys` keys that are spread evenly over the route."""
+    return numeric_key(route.first + request_id % keys * ((route.last - route.first) // keys or 1))

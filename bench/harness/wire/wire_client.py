@@ -1,4 +1,4 @@
-"""A minimal wire protocol client for the load generators.
+"""A minimal wire protocol client for the load generator.
 
 A request is encoded once with placeholders, and split at them into a template. `node/transport/frame.py` defines the
 frame format and `node/base/codec.py` the body format; this module only knows where the variable bytes are.
@@ -8,6 +8,7 @@ import socket
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.workloads.keys import KEY_DIGITS
 from argosy.node.base.codec import decode, encode
 from argosy.node.protocol.events import REPLIES, REQUESTS, FrameKind, Hello, PeerRole
@@ -98,10 +99,7 @@ def is_retryable_reply(body: bytes) -> bool:
 
 
 class WireConnection:
-    """A connection to the leader of one range, after the handshake.
-
-    `in_flight` maps the id of each unanswered request to its send time and key number.
-    """
+    """A connection to the leader of one range, after the handshake."""
 
     def __init__(self, route: LoadRoute) -> None:
         host, _, port = route.address.rpartition(":")
@@ -109,13 +107,12 @@ class WireConnection:
         self.socket = socket.create_connection((host, int(port)), TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         tune_loopback(self.socket)
-        self.in_flight: dict[int, tuple[float, int]] = {}
         self.unsent = b""
         self._decoder = FrameDecoder((FrameKind.WELCOME, FrameKind.REFUSED))
         self.socket.sendall(encode_frame(FrameKind.HELLO, encode_hello(Hello(PeerRole.CLIENT, b"", 0, 0, "", ()))))
         ((kind, payload),) = self._read_frames()
         if kind != FrameKind.WELCOME:
-            raise SystemExit(f"the node at {route.address} refused the connection: {payload}")
+            raise BenchFailed(f"the node at {route.address} refused the connection: {payload}")
         self._decoder = FrameDecoder((FrameKind.REPLIES, FrameKind.HEARTBEAT, FrameKind.RETURNED))
 
     def _read_frames(self) -> list[tuple[int, object]]:
@@ -129,7 +126,7 @@ class WireConnection:
         # Allocating a buffer for each receive would cost more than all other work.
         count = self.socket.recv_into(_buffer)
         if not count:
-            raise SystemExit(f"the node at {self.route.address} closed the connection")
+            raise BenchFailed(f"the node at {self.route.address} closed the connection")
         return _view[:count]
 
     def send(self, rows: Sequence[tuple[int, int, int, bytes]]) -> None:

@@ -1,7 +1,6 @@
 """Puts and linearizable gets through etcd's API, from one load generator, on Argosy's gateways and on etcd."""
 
 import asyncio
-import time
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
@@ -98,11 +97,10 @@ async def _measure(operation: str, addresses: Sequence[str], params: EtcdApiPara
     requests, method, rng = _requests(operation, params.keys), METHODS[operation], Random(params.seed)
 
     async def send(connection: GrpcConnection) -> None:
-        while meter.is_running():
-            (request, expected), sent = rng.choice(requests), time.perf_counter()
+        for _ in meter.steps():
+            request, expected = rng.choice(requests)
             if expected not in await connection.call(method, request):
                 raise BenchFailed("a get did not return the value of its key")
-            meter.record(sent)
 
     with ExitStack() as stack:
         connections = [

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequen
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 
+from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.processes import CpuMeter
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
@@ -23,12 +24,12 @@ CONTENDERS = 8
 FINISH_SECONDS_MAX = 60.0
 
 
-class Meter:
+class Meter(ClosedLoop):
     """The duration, CPU time and latencies of one run against the server processes `pids`."""
 
     def __init__(self, seconds: float, pids: Sequence[int]) -> None:
+        super().__init__()
         self._seconds, self._pids = seconds, pids
-        self._latencies: list[float] = []
 
     def start(self) -> None:
         """Begin the measured time."""
@@ -36,15 +37,11 @@ class Meter:
 
     def is_running(self) -> bool:
         """Return whether the load should go on. A run has at least one operation."""
-        return time.perf_counter() - self._cpu.started < self._seconds or not self._latencies
-
-    def record(self, since: float) -> None:
-        """Record an operation that began at this reading of `time.perf_counter`."""
-        self._latencies.append((time.perf_counter() - since) * 1e6)
+        return time.perf_counter() - self._cpu.started < self._seconds or not self.latencies
 
     def finish(self, count: int = 0) -> RunResult:
         """End the measured time. `count` replaces the number of recorded operations."""
-        return self._cpu.usage().as_run(count or len(self._latencies), self._latencies)
+        return self._cpu.usage().as_run(count or len(self.latencies), self.latencies)
 
 
 Load = Callable[[Connect, bytes, Meter], Coroutine[Any, Any, RunResult]]
@@ -87,10 +84,8 @@ async def watch_fan_out(connect: Connect, prefix: bytes, meter: Meter) -> RunRes
 
     async def write(session: Session, key: bytes) -> None:
         nonlocal written
-        while meter.is_running():
-            sent = time.perf_counter()
+        for _ in meter.steps():
             await session.put(key, VALUE)
-            meter.record(sent)
             written += 1
 
     async def receive(number: int, deliveries: AsyncIterator[int]) -> None:
@@ -120,10 +115,8 @@ async def compare_and_set(connect: Connect, prefix: bytes, meter: Meter) -> RunR
 
     async def update(session: Session, key: bytes) -> None:
         version = 0
-        while meter.is_running():
-            sent = time.perf_counter()
+        for _ in meter.steps():
             version = await session.compare_and_set(key, VALUE, version)
-            meter.record(sent)
 
     async with _sessions(connect, CONNECTIONS) as sessions:
         meter.start()

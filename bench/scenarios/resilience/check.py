@@ -8,13 +8,12 @@ import random
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Any
 
 import trio
 
 from argosy.bench.harness.cluster import ProcessCluster
-from argosy.bench.harness.runner import connect_client, loaded
+from argosy.bench.harness.runner import loaded, running_clients
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.testing.workloads import WORKLOADS, Workload
 
@@ -89,9 +88,10 @@ def run(params: CheckParams) -> dict[str, Any]:
 async def _run_clients(cluster: ProcessCluster, workload: Workload, params: CheckParams) -> tuple[int, float]:
     """Run all clients concurrently. Returns the number of steps and the elapsed seconds."""
     progress = RunProgress(params, _kill_and_restart(cluster) if params.kill else [])
-    async with trio.open_nursery() as nursery:
-        for number in range(1, params.clients + 1):
-            nursery.start_soon(_client_loop, cluster.address(), workload, number, progress)
+    async with running_clients(
+        cluster, workload, params.clients, params.clients, lambda _: iter(progress.next_step, False)
+    ):
+        pass  # The end of the block waits for the clients.
     return progress.steps, progress.elapsed
 
 
@@ -99,9 +99,3 @@ def _kill_and_restart(cluster: ProcessCluster) -> list[tuple[float, Callable[[],
     """Return the scheduled actions that kill and later restart the node with the most leaders."""
     slot = cluster.slot_of(cluster.busiest_leader(MIN_KEY))
     return [(KILL_AT_FRACTION, lambda: cluster.kill(slot)), (RESTART_AT_FRACTION, lambda: cluster.restart(slot))]
-
-
-async def _client_loop(address: str, workload: Workload, number: int, progress: RunProgress) -> None:
-    async with connect_client(address) as execute:
-        while progress.next_step():
-            await execute(partial(workload.step, number))

@@ -5,11 +5,12 @@ which builds larger batches. The round then offers each multiple of the sustaina
 the best goodput of the same round, so it depends little on the speed of the machine.
 """
 
+from contextlib import closing
 from dataclasses import dataclass
 from statistics import median
 
 from argosy.bench.harness.cluster import ProcessCluster
-from argosy.bench.harness.wire.open_loop import OpenLoopGenerator, OpenLoopResult
+from argosy.bench.harness.wire.load_generator import LoadGenerator, OpenLoopResult
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow, percentile
 from argosy.bench.scenarios import kv
@@ -54,9 +55,8 @@ def run(nodes: int, operation: str, seconds: float, runs: int, progress: Progres
 
 def _offer_load(cluster: ProcessCluster, params: kv.KvParams, rate: float) -> OpenLoopResult:
     routes, created_ts = kv.lookup_routes(cluster, 1) * CONNECTIONS, cluster.request(GetTimestamps(1)).first
-    return OpenLoopGenerator(routes, kv.KEYS_PER_RANGE, params.operation, created_ts, rate).run(
-        params.seconds, DEADLINE_SECONDS
-    )
+    with closing(LoadGenerator(routes, kv.KEYS_PER_RANGE, params.operation, created_ts)) as generator:
+        return generator.run_open(rate, params.seconds, DEADLINE_SECONDS)
 
 
 def summarize(params: kv.KvParams, multiple: int, rounds: list[OverloadRound]) -> ResultRow:

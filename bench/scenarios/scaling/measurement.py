@@ -1,7 +1,7 @@
 """The measurement of one workload on one cluster, and the row that says what limited it."""
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
 from statistics import mean
@@ -11,13 +11,8 @@ from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.steady.load import LoadSample, SteadyLoad
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, summary_row
 from argosy.bench.workloads.spread import SPREAD_WORKLOADS, KeyLayout
-from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import ArgosyError
-from argosy.runtime import remote
-from argosy.txn.client.database import KvDatabase
 
 BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it is in use.
 MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core before all cores are busy.
@@ -59,20 +54,12 @@ class ScalingParams:
 def load_rows(cluster: ClusterAdmin, workload: str, layout: KeyLayout) -> None:
     """Write the initial rows of a workload. Raises BenchFailed."""
     rows = SPREAD_WORKLOADS[workload](layout, Random(0)).initial_rows()
-    _run_once(cluster, lambda database: database.bulk_load(rows))
+    cluster.run(lambda database: database.bulk_load(rows))
 
 
 def verify_rows(cluster: ClusterAdmin, workload: str, layout: KeyLayout) -> None:
     """Check the final state of a workload. Raises `Violation` or BenchFailed."""
-    _run_once(cluster, SPREAD_WORKLOADS[workload](layout, Random(0)).verify)
-
-
-def _run_once(cluster: ClusterAdmin, operation: Callable[[KvDatabase], Coro[object]]) -> None:
-    try:
-        with remote.open_connection(cluster.address(), cluster.tls_dir) as (connection, driver):
-            driver.run(operation(connection.core))
-    except ArgosyError as error:
-        raise BenchFailed(str(error)) from error
+    cluster.run(SPREAD_WORKLOADS[workload](layout, Random(0)).verify)
 
 
 def sample_runs(load: SteadyLoad, params: ScalingParams, label: str, progress: ProgressFn) -> list[LoadSample]:

@@ -15,7 +15,7 @@ from typing import Any
 
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow, RunResult, summary_row
+from argosy.bench.results.statistics import ResultRow, RunResult, summary_row, unpaired_ratio
 from argosy.bench.scenarios import kv
 
 SATURATION_FRACTION = 0.9  # The cores are the bottleneck if at least this fraction of them is busy.
@@ -62,14 +62,11 @@ def run(params: ScaleParams, progress: ProgressFn) -> Generator[ResultRow, None,
 def scaling_ratio(large: ResultRow, small: ResultRow) -> ResultRow:
     """Return the ratio `large` / `small` of requests per CPU second, with its minimum and maximum over the runs."""
     sizes = large["shape"]["nodes"], small["shape"]["nodes"]
-    large_runs, small_runs = large["runs"]["per_cpu_second"], small["runs"]["per_cpu_second"]
     return {
         "ratio": f"{sizes[0]}/{sizes[1]} nodes",
         "operation": large["operation"],
         "shape": {name: value for name, value in large["shape"].items() if name != "nodes"},
-        "per_cpu_second": round(median(large_runs) / median(small_runs), 2),
-        "per_cpu_second_min": round(min(large_runs) / max(small_runs), 2),
-        "per_cpu_second_max": round(max(large_runs) / min(small_runs), 2),
+        **unpaired_ratio("per_cpu_second", large, small),
     }
 
 

@@ -7,7 +7,7 @@ start and load their data without the cap.
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from random import Random
 
 from argosy.bench.harness import etcd
@@ -17,12 +17,11 @@ from argosy.bench.harness.steady.load import steady_load
 from argosy.bench.harness.steady.sources import LoadSpec, etcd_put
 from argosy.bench.harness.wire.grpc_client import connect_grpc
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow
-from argosy.bench.scenarios.kv import lookup_routes
+from argosy.bench.results.statistics import ResultRow, unpaired_ratio
+from argosy.bench.scenarios.kv import with_routes
 from argosy.bench.scenarios.scaling.measurement import ScalingParams, load_rows, result_row, sample_runs, verify_rows
 from argosy.bench.scenarios.scaling.placement import spread_evenly
 from argosy.bench.workloads.spread import Gets
-from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.txn.client.transaction import Row
 
 WIRE_WORKLOADS = ("put", "get")
@@ -67,8 +66,7 @@ def _measure_argosy(params: ScalingParams, nodes: int, progress: ProgressFn) -> 
             inflight = params.total_inflight(workload, nodes)
             spec = LoadSpec("library", workload, cluster.address(), inflight, layout.ranges, seed=params.seed)
             if workload in WIRE_WORKLOADS:
-                routes = [asdict(each) for each in lookup_routes(cluster, layout.ranges)]
-                spec = replace(spec, client="wire", routes=routes, created_ts=cluster.request(GetTimestamps(1)).first)
+                spec = with_routes(cluster, spec, layout.ranges)
             rows.append(_measure_capped(cluster, spec, params, progress))
             leaders = Counter(cluster.leaders())
             by_address = {each.address: leaders[each.node] for each in cluster.nodes()}
@@ -141,12 +139,5 @@ def ratio_rows(rows: Sequence[ResultRow]) -> list[ResultRow]:
 
 
 def _ratio(name: str, over: ResultRow, under: ResultRow) -> ResultRow:
-    """Return the ratio of the means. The runs do not alternate, so the spread pairs the extremes."""
-    return {
-        "ratio": name,
-        "operation": over["operation"],
-        "shape": {"share": over["shape"]["share"]},
-        "per_second": round(over["per_second"] / max(1, under["per_second"]), 2),
-        "per_second_min": round(over["per_second_min"] / max(1, under["per_second_max"]), 2),
-        "per_second_max": round(over["per_second_max"] / max(1, under["per_second_min"]), 2),
-    }
+    row = {"ratio": name, "operation": over["operation"], "shape": {"share": over["shape"]["share"]}}
+    return row | unpaired_ratio("per_second", over, under)

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
-from argosy.bench.harness.wire.load_generator import key_numbers
+from argosy.bench.harness.wire.load_generator import route_key
 from argosy.bench.harness.wire.wire_client import LoadRoute
-from argosy.bench.workloads.keys import KEY_SPACE_SIZE, numeric_key
+from argosy.bench.workloads.keys import KEY_SPACE_SIZE
 from argosy.bench.workloads.spread import KEYS_PER_RANGE, SPREAD_WORKLOADS, KeyLayout, Transfers
 from argosy.testing.checkers.history import Violation
 
@@ -42,7 +42,8 @@ def test_keys_lie_under_the_prefix_and_in_every_range(name):
 def test_wire_generator_uses_the_same_keys():
     bounds = [0, *map(int, KeyLayout(3).split_keys()), KEY_SPACE_SIZE]
     routes = [LoadRoute("", 0, 0, bounds[index], bounds[index + 1]) for index in range(3)]
-    assert [numeric_key(each) for route in routes for each in key_numbers(route, KEYS_PER_RANGE)] == KeyLayout(3).keys()
+    keys = [route_key(route, KEYS_PER_RANGE, index) for route in routes for index in range(KEYS_PER_RANGE)]
+    assert keys == KeyLayout(3).keys()
 
 
 def test_transfers_cross_ranges_and_a_wrong_total_is_noticed():

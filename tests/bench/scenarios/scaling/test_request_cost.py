@@ -35,8 +35,8 @@ def test_load_per_node_is_equal_for_every_size():
 
 
 def row(nodes, per_cpu_second):
-    shape = {"nodes": nodes, "inflight": 4}
-    return {"operation": "scale-put", "shape": shape, "runs": {"per_cpu_second": per_cpu_second}}
+    shape, runs = {"nodes": nodes, "inflight": 4}, {"per_cpu_second": per_cpu_second}
+    return {"operation": "scale-put", "shape": shape, "per_cpu_second": per_cpu_second[1], "runs": runs}
 
 
 def test_sizes_are_compared_by_requests_per_cpu_second():

@@ -49,23 +49,25 @@ def check_number(backup: object) -> int:
 def checked_blocks(repository: Repository, manifests: Sequence[Manifest]) -> Iterator[tuple[list[Version], int]]:
     """Yield the versions and stored size of all blocks, after checking that a cluster could have produced them."""
     for manifest in manifests:
-        after, newest, is_full = manifest.after, manifest.timestamp, manifest.base_id is None
-        previous_key, previous_ts = MIN_KEY, newest + 1
-        for versions, size in repository.blocks(manifest):
-            for key, commit_ts, value in versions:
-                if (
-                    not (previous_key < key < MAX_KEY or (key == previous_key and commit_ts < previous_ts))
-                    or not after < commit_ts <= newest
-                    or (is_full if value is None else len(value) > VALUE_BYTES_MAX)
-                    or (len(key) > SHORT_KEY_BYTES_MAX and not is_valid_key(key))
-                ):
-                    raise damaged(
-                        repository.directory(manifest.number), f"the row {key[:60]!r} is invalid or misplaced"
-                    )
-                previous_key, previous_ts = key, commit_ts
-            yield versions, size
+        yield from _checked_row_blocks(repository, manifest)
         for versions, size in repository.lease_blocks(manifest):
             for key, commit_ts, _ in versions:
-                if not (LEASE_RECORDS[0] <= key < LEASE_RECORDS[1] and 0 < commit_ts <= newest):
+                if not (LEASE_RECORDS[0] <= key < LEASE_RECORDS[1] and 0 < commit_ts <= manifest.timestamp):
                     raise damaged(repository.directory(manifest.number), f"the lease record {key[:60]!r} is invalid")
             yield versions, size
+
+
+def _checked_row_blocks(repository: Repository, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
+    after, newest, is_full = manifest.after, manifest.timestamp, manifest.base_id is None
+    previous_key, previous_ts = MIN_KEY, newest + 1
+    for versions, size in repository.blocks(manifest):
+        for key, commit_ts, value in versions:
+            if (
+                not (previous_key < key < MAX_KEY or (key == previous_key and commit_ts < previous_ts))
+                or not after < commit_ts <= newest
+                or (is_full if value is None else len(value) > VALUE_BYTES_MAX)
+                or (len(key) > SHORT_KEY_BYTES_MAX and not is_valid_key(key))
+            ):
+                raise damaged(repository.directory(manifest.number), f"the row {key[:60]!r} is invalid or misplaced")
+            previous_key, previous_ts = key, commit_ts
+        yield versions, size

@@ -27,7 +27,7 @@ from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.membership import all_members
-from argosy.node.raft.messages import Append
+from argosy.node.raft.messages import Append, Configuration
 from argosy.node.raft.quorum import has_quorum
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.replica import Replica
@@ -275,19 +275,13 @@ class DiskAdmission:
             self._dispatch.dispatch(request)
 
     def _decide(self, replica: Replica, demand: DiskDemand) -> Busy | DiskFull | None:
-        configuration, own_node = replica.raft.configuration, self._store.identity.node
+        configuration = replica.raft.configuration
         live = {each.node for each in (*configuration.voters, *configuration.outgoing) if self._is_live(each.node)}
         decisions = {node: check_budget(self._budgets[node], demand) for node in sorted(live) if node in self._budgets}
         full = [node for node, decision in decisions.items() if decision == DiskDecision.FULL]
-        if full:
-            writable = live.difference(full)
-            reachable = has_quorum(configuration, lambda each: each.node in live)
-            if reachable and not has_quorum(configuration, lambda each: each.node in writable):
-                return DiskFull(self._describe_full(full, demand))
-            if own_node in full:
-                reason = self._describe_full([own_node], demand)
-                # A full node transfers its leaderships.
-                return Busy(reason) if self._budgets[own_node].reason else DiskFull(reason)
+        refusal = self._refuse_for_full_disks(configuration, live, full, demand) if full else None
+        if refusal is not None:
+            return refusal
         worst = max(
             [decision for decision in decisions.values() if decision != DiskDecision.FULL], default=DiskDecision.ADMIT
         )
@@ -296,6 +290,20 @@ class DiskAdmission:
         node = min([node for node, decision in decisions.items() if decision == worst])
         reason = f"the disk of node {node} is almost full, so writes are committed in small steps"
         return DiskFull(reason, splittable=True) if worst == DiskDecision.SPLIT else Busy(reason)
+
+    def _refuse_for_full_disks(
+        self, configuration: Configuration, live: set[int], full: list[int], demand: DiskDemand
+    ) -> Busy | DiskFull | None:
+        """Return a refusal if the `full` nodes include this one, or leave the `live` voters without a quorum."""
+        own_node, writable = self._store.identity.node, live.difference(full)
+        reachable = has_quorum(configuration, lambda each: each.node in live)
+        if reachable and not has_quorum(configuration, lambda each: each.node in writable):
+            return DiskFull(self._describe_full(full, demand))
+        if own_node not in full:
+            return None
+        reason = self._describe_full([own_node], demand)
+        # A full node transfers its leaderships.
+        return Busy(reason) if self._budgets[own_node].reason else DiskFull(reason)
 
     def _is_live(self, node: int) -> bool:
         store = self._store

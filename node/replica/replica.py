@@ -377,9 +377,14 @@ class Replica:
             self.unpark(LEADER_READY_TOKEN)
         if raft.leader and LEADER_KNOWN_TOKEN in pending.parked:
             self.unpark(LEADER_KNOWN_TOKEN)
-        if leader_term and not self.leader_term and raft.can_serve and self.machine is not None:
+        if leader_term and not self.leader_term and raft.can_serve:
+            self._begin_serving()
+
+    def _begin_serving(self) -> None:
+        raft = self.raft
+        assert raft.leader_state is not None, "only a leader can serve"
+        if self.machine is not None:
             self.leader_term = raft.term
-            assert raft.leader_state is not None, "only a leader can serve"
             self.machine.on_become_leader(raft.term, raft.log.term(raft.leader_state.term_start_index - 1) or 0)
             self.store.observer.on_leadership_changed(self, raft.term, True)
             self.unpark(LEADER_READY_TOKEN)

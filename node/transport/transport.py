@@ -341,30 +341,30 @@ class Transport:
         remote, local = decode_hello(payload), self._hello()
         if remote is None:
             raise Malformed("malformed handshake")
-        reason = check_handshake(local, remote, conn.outbound, conn.node)
-        if reason is None and remote.role == PeerRole.NODE and not conn.peer_may_be_node():
-            reason = NOT_A_NODE_MESSAGE
-        if (
-            reason is None
-            and remote.role == local.role == PeerRole.NODE
-            and not self._resolve_duplicate(conn, local.node, remote)
-        ):
-            reason = ALREADY_CONNECTED_MESSAGE
-        if reason is None and remote.role == PeerRole.CLIENT:
-            reason = self._refuse_surplus_client(local.node)
-        if reason is not None:
+        reason = check_handshake(local, remote, conn.outbound, conn.node) or self._admit_peer(conn, local, remote)
+        if reason is None:
             if not conn.outbound:
-                if remote.role == PeerRole.NODE and remote.cluster != local.cluster:
-                    self.foreign_hello = remote
-                elif is_misdirected(local, remote) and remote.node not in self._by_node and conn.peer_may_be_node():
-                    self.dial(remote.node, remote.address, self._now)
-                self._enqueue_frame(conn, FrameKind.REFUSED, reason)
-                conn.try_flush()
-            self._drop(conn, reason)
+                self._enqueue_frame(conn, FrameKind.WELCOME, encode_hello(local))
+            self._establish(conn, local, remote)
             return
         if not conn.outbound:
-            self._enqueue_frame(conn, FrameKind.WELCOME, encode_hello(local))
-        self._establish(conn, local, remote)
+            if remote.role == PeerRole.NODE and remote.cluster != local.cluster:
+                self.foreign_hello = remote
+            elif is_misdirected(local, remote) and remote.node not in self._by_node and conn.peer_may_be_node():
+                self.dial(remote.node, remote.address, self._now)
+            self._enqueue_frame(conn, FrameKind.REFUSED, reason)
+            conn.try_flush()
+        self._drop(conn, reason)
+
+    def _admit_peer(self, conn: Connection, local: Hello, remote: Hello) -> str | None:
+        """Admit a peer with a valid handshake, in place of its older connection, or return why it is refused."""
+        if remote.role == PeerRole.CLIENT:
+            return self._refuse_surplus_client(local.node)
+        if not conn.peer_may_be_node():
+            return NOT_A_NODE_MESSAGE
+        if local.role == PeerRole.NODE and not self._resolve_duplicate(conn, local.node, remote):
+            return ALREADY_CONNECTED_MESSAGE
+        return None
 
     def _refuse_surplus_client(self, node: int) -> str | None:
         """Return the reason to refuse one more client, or None if there is room for it."""

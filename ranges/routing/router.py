@@ -239,16 +239,8 @@ class Router:
                 self._record_timeout(group_id, node)
                 if retry.record_timeout(node):
                     yield from self.locate(key, RPC_TIMEOUT_SECONDS)
-            case NotLeader(_, leader, _):
-                cached_leader = range_cache.leaders.get(group_id, 0)
-                self._update_leader(group_id, node, reply)
-                if not leader:  # It may be cut off from the leader, and would delay the next attempt as well.
-                    retry.unresponsive.add(node)
-                if retry.record_redirect():
-                    range_cache.set_leader(group_id, 0)  # removed replicas may point to each other indefinitely
-                    yield from self.locate(key, RPC_TIMEOUT_SECONDS)
-                elif leader and leader not in (cached_leader, node) and retry.try_skip_delay():
-                    return False
+            case NotLeader():
+                return (yield from self._follow_redirect(retry, key, group_id, node, reply))
             case GroupNotFound():
                 range_cache.set_leader(group_id, 0)
                 range_cache.evict(descriptor)
@@ -272,6 +264,18 @@ class Router:
                 result.reason = reply.reason or "the leader of the range is overloaded"
                 range_cache.set_leader(group_id, node)
         return True
+
+    def _follow_redirect(self, retry: RetryState, key: bytes, group_id: int, node: int, reply: NotLeader) -> Coro[bool]:
+        """Update the cached leader after `node` has redirected a request, and return whether to back off."""
+        cached_leader = self.range_cache.leaders.get(group_id, 0)
+        self._update_leader(group_id, node, reply)
+        if not reply.node:  # It may be cut off from the leader, and would delay the next attempt as well.
+            retry.unresponsive.add(node)
+        if retry.record_redirect():
+            self.range_cache.set_leader(group_id, 0)  # removed replicas may point to each other indefinitely
+            yield from self.locate(key, RPC_TIMEOUT_SECONDS)
+            return True
+        return reply.node in (0, cached_leader, node) or not retry.try_skip_delay()
 
     def locate(self, key: bytes, timeout: float) -> Coro[RangeDescriptor | None]:
         """Look up the key's range at the placement driver and cache the result. Returns None on timeout."""
@@ -391,7 +395,7 @@ class Router:
             elif kind is NotLeader and not reply.node:
                 retry.unresponsive.add(node)  # it knows no leader, or was not reached at all
             self._update_leader(group_id, node, reply)
-            if kind is NotLeader and reply.node and reply.node not in (hint, node) and retry.try_skip_delay():
+            if kind is NotLeader and reply.node not in (0, hint, node) and retry.try_skip_delay():
                 continue
             yield self._backoff.sleep(retry, deadline, _leaderless_group(group_id, reply))
 

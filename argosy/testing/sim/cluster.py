@@ -344,14 +344,8 @@ class SimCluster:
         ):
             return False
         alive = {each.node for each in survivors}
-        return all(
-            2 * (sum(member.node in alive for member in half) - _is_learner(replica, node.node)) > len(half)
-            for each in self.nodes
-            if each.up
-            for replica in each.store.replicas.by_group.values()
-            for half in (replica.raft.configuration.voters, replica.raft.configuration.outgoing)
-            if half
-        )
+        replicas = [replica for each in self.nodes if each.up for replica in each.store.replicas.by_group.values()]
+        return all(_keeps_quorum(replica, alive, node.node) for replica in replicas)
 
     def has_pending_repair(self) -> bool:
         """Return whether a running node has a quarantined replica, or a log that may turn out to belong to one."""
@@ -383,5 +377,12 @@ class SimCluster:
         self.world.call_later(REPLICA_COMPARE_SECONDS, self._compare_periodically)
 
 
-def _is_learner(replica: Any, node: int) -> bool:
-    return any(member.node == node for member in replica.raft.configuration.learners)
+def _keeps_quorum(replica: Any, alive: set[int], lost_node: int) -> bool:
+    """Return whether each set of voters has a majority in `alive`, less one vote if the lost node is a learner."""
+    configuration = replica.raft.configuration
+    is_learner = any(member.node == lost_node for member in configuration.learners)
+    return all(
+        2 * (sum(member.node in alive for member in half) - is_learner) > len(half)
+        for half in (configuration.voters, configuration.outgoing)
+        if half
+    )

@@ -178,16 +178,19 @@ class GrpcConnection(asyncio.Protocol):
                 self._window += int.from_bytes(payload, "big")
             self._send_data()
         elif kind == SETTINGS and not flags & ACK:
-            for offset in range(0, len(payload), 6):
-                if int.from_bytes(payload[offset : offset + 2], "big") == INITIAL_WINDOW_SIZE:
-                    self._stream_window = int.from_bytes(payload[offset + 2 : offset + 6], "big")
-            self._write(_frame(SETTINGS, ACK, 0, b""))
+            self._on_settings(payload)
         elif kind == PING and not flags & ACK:
             self._write(_frame(PING, ACK, 0, payload))
         elif kind == GOAWAY:
             self.close()
         if stream is not None and (kind == RST_STREAM or (kind in (DATA, HEADERS) and flags & END_STREAM)):
             self._streams.pop(stream_id).replies.put_nowait(None)
+
+    def _on_settings(self, payload: bytes) -> None:
+        for offset in range(0, len(payload), 6):
+            if int.from_bytes(payload[offset : offset + 2], "big") == INITIAL_WINDOW_SIZE:
+                self._stream_window = int.from_bytes(payload[offset + 2 : offset + 6], "big")
+        self._write(_frame(SETTINGS, ACK, 0, b""))
 
     def _send_data(self) -> None:
         while self._blocked:

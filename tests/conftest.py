@@ -3,7 +3,9 @@
 import os
 import signal
 import sys
+from dataclasses import replace
 from pathlib import Path
+from random import Random
 
 import pytest
 
@@ -25,14 +27,29 @@ if sys.dont_write_bytecode:
 def pytest_configure(config: pytest.Config) -> None:
     # The xdist controller does not load the conftest files of subdirectories.
     config.pluginmanager.import_plugin("tests.simulator.totals")
+    if redraw := config.getoption("--redraw"):
+        from argosy.testing.sim import world
+
+        network = world.SimNetwork
+        world.SimNetwork = lambda rng, owner: network(Random(rng.random() + redraw), owner)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="write the current output into the golden scripts")
     parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
+    parser.addoption("--redraw", type=int, help="draw other latencies in every simulation, the same for each number")
 
 
 @pytest.fixture
 def rewrite(request: pytest.FixtureRequest) -> bool:
     """Return whether golden scripts are rewritten instead of compared."""
     return bool(request.config.getoption("--rewrite"))
+
+
+@pytest.fixture
+def calm_network(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give the test's simulated clusters a LAN without latency spikes, whatever their seeds."""
+    from argosy.testing.runner import simulation
+    from argosy.testing.sim.network import LAN
+
+    monkeypatch.setattr(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0))

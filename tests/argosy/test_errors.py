@@ -47,7 +47,7 @@ def test_abort_without_a_conflict_has_no_key():
     assert argosy.Aborted("why").key == b"", "released programs rely on bytes"
 
 
-def test_wait_die_abort_names_the_key():
+def test_wait_die_abort_names_the_key(calm_network):  # An abort after a timeout names no key.
     """Blind writes over two ranges have no read conflicts, so they abort only when they meet each other's intents."""
     keys, errors = (b"a\x1b", b"z\x1b"), []
 
@@ -66,7 +66,7 @@ def test_wait_die_abort_names_the_key():
             for _ in range(6):
                 nursery.start_soon(write, cluster.database)
 
-    argosy.testing.run(main, seed=2)  # This network has no delay spikes. An abort after a timeout names no key.
+    argosy.testing.run(main)
     assert errors
     for error in errors:
         assert error.key in keys and repr(error.key) in str(error) and str(error).isprintable()

@@ -64,11 +64,12 @@ class PostgresWorkload(Workload):
         try:
             yield from self._send(database, queries, [b"%d\tf\n" % number])
             self._committed.add(number)
-        except Aborted:
-            self._failed.add(number)
-            raise
-        finally:
+        except (Aborted, OutcomeUnknown) as error:
+            if isinstance(error, Aborted):
+                self._failed.add(number)
             self._check_setting(self._sessions[database], number, queries)
+            raise
+        self._check_setting(self._sessions[database], number, queries)
 
     def _check_setting(self, session, number, queries):
         is_set = session._state.settings.get("a.last") == str(number)

@@ -1,6 +1,6 @@
 """Partitions that drop packets: the length of the outage, the status report, and the absence of false alarms."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import combinations, pairwise
 
@@ -99,9 +99,13 @@ class ProbedCluster(ClusterHarness):
         self.world.run(seconds)
         self.network.unblock(number)
 
-    def longest_outage(self) -> tuple[float, str]:
-        now = self.world.now
-        return max((end - start, name) for name, at in self.successes.items() for start, end in pairwise([*at, now]))
+    def longest_outage(self, cut_times: Sequence[float] = ()) -> tuple[float, str]:
+        """Return the longest time without a success, and its probe. The time restarts at each of `cut_times`."""
+        return max(
+            (end - start, name)
+            for name, times in self.successes.items()
+            for start, end in pairwise(sorted([*times, *cut_times, self.world.now]))
+        )
 
     def status(self) -> ClusterStatusResponse:
         return self.execute(self.router.call_pd(GetClusterStatus(), 10.0))
@@ -133,14 +137,19 @@ def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
-def test_flapping_link_causes_short_outages() -> None:
-    harness = ProbedCluster(seed=4)  # With about one seed in four, the longest outage takes up to 2.9 s.
+@pytest.mark.parametrize("seed", range(4))
+def test_each_cut_of_a_flapping_link_causes_a_short_outage(seed: int) -> None:
+    """A link that is up for less than a request's timeout may fail again before the retry. The outages add up."""
+    harness, cut_times = ProbedCluster(seed), []
     harness.probe(transactions=False)
     for seconds in (0.4, 1.5, 0.8, 2.5):
+        cut_times.append(harness.world.now)
         harness.cut(CUTS["1 and 2"], seconds)
         harness.world.run(seconds / 2)
-    seconds, probe = harness.longest_outage()
+    seconds, probe = harness.longest_outage(cut_times)
     assert seconds < OUTAGE_SECONDS_MAX, probe
+    seconds, probe = harness.longest_outage()
+    assert seconds < cut_times[3] - cut_times[2] + OUTAGE_SECONDS_MAX, probe
 
 
 def test_new_client_routes_around_a_node_that_it_cannot_dial() -> None:

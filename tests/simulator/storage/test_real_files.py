@@ -1,17 +1,19 @@
 """Simulated clusters on real files, whose contents, reads and events must agree with the simulated disk."""
 
 from contextlib import closing, nullcontext
+from dataclasses import replace
 from random import Random
 
 import pytest
 
 from argosy.node.protocol.events import GroupRecord, LogRecord, StateFlushed
 from argosy.node.storage.log import wal
-from argosy.node.storage.log.index import GroupLog, LogIndex
+from argosy.node.storage.log.index import GroupLog
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
+from argosy.testing.sim import cluster
 from argosy.testing.sim.cluster import SYNC_SECONDS
 from argosy.testing.sim.disk import SimDisk
 from argosy.testing.sim.raft_safety import RaftSafetyChecker
@@ -20,7 +22,6 @@ from argosy.testing.sim.real_state_store import RealFileStats
 
 SECONDS = 8.0
 SEED, WORKLOAD = 2, "bank"
-SILENT_SEED = 3  # With this seed, an incomplete log store still opens, so only its contents reveal the bug.
 TORN_WRITES = 6
 LOG_MISMATCH = "the log store of node|the recovered log of group"
 
@@ -52,8 +53,8 @@ def with_crashes(simulation):
     return simulation
 
 
-def short_run(seed=SEED):
-    return with_crashes(Simulation(seed, WORKLOAD, 4.0, nodes=3, faults=(), files=True))
+def short_run():
+    return with_crashes(Simulation(SEED, WORKLOAD, 4.0, nodes=3, faults=(), files=True))
 
 
 def test_history_does_not_depend_on_real_io_timing():
@@ -62,18 +63,16 @@ def test_history_does_not_depend_on_real_io_timing():
     assert totals[0]["starts"] > 3
 
 
-def test_log_store_that_drops_an_entry_run_is_detected(monkeypatch):
-    plan = LogIndex._plan_record
+def test_log_store_that_loses_an_entry_is_detected(monkeypatch):
+    recover = LogStore.recover
 
-    def drop_last_run(self, number, records):
-        planned = plan(self, number, records)
-        if planned.runs:
-            planned.runs.pop()
-        return planned
+    def drop_last_entries(self):
+        return {group_id: replace(log, entries=log.entries[:-1]) for group_id, log in recover(self).items()}
 
-    monkeypatch.setattr(LogIndex, "_plan_record", drop_last_run)
-    with pytest.raises(Violation, match=LOG_MISMATCH):
-        short_run(SILENT_SEED).run()
+    monkeypatch.setattr(LogStore, "recover", drop_last_entries)
+    monkeypatch.setattr(cluster, "MEMTABLE_FLUSH_SECONDS", (60.0,))  # No log is compacted before its node is killed.
+    with pytest.raises(Violation, match=r"the recovered log of group .* continues after"):
+        short_run().run()
 
 
 def test_log_store_that_compacts_too_much_is_detected(monkeypatch):

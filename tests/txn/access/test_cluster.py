@@ -22,7 +22,7 @@ from tests.txn.access.support import ROLES, RULES, change, database_of
 
 
 @pytest.fixture
-def cluster():
+def cluster(calm_network):
     with argosy.testing.cluster(nodes=3, seed=1) as opened:
         change(opened, lambda _: RULES)
         yield opened

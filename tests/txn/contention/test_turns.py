@@ -12,7 +12,7 @@ from argosy.node.base.coroutine import Gather, Send
 from argosy.txn.contention import service
 from argosy.txn.contention.messages import TURN_SECONDS_MIN, GetContendedKeys
 
-LAN_SEED = 10  # a seed whose network has no long delays
+pytestmark = pytest.mark.usefixtures("calm_network")
 
 
 class Load:
@@ -57,7 +57,7 @@ def simulate(test):
             await cluster.database.put("n", "0")
             await test(cluster, Load(cluster), monkeypatch)
 
-        argosy.testing.run(main, seed=LAN_SEED)
+        argosy.testing.run(main)
 
     return run
 
@@ -141,7 +141,7 @@ def test_holder_that_does_not_commit_delays_the_others_only_briefly(ending):
         assert len(calls) == 2 and await cluster.database.get("n") == b"80"
         assert load.longest_pause < TURN_SECONDS_MIN * (2 if ending == "stalls" else 0.5)
 
-    argosy.testing.run(main, seed=LAN_SEED)
+    argosy.testing.run(main)
 
 
 @simulate
@@ -184,7 +184,7 @@ async def test_full_node_falls_back_to_backoff(cluster, load, monkeypatch):
     assert await cluster.database.get("n") == b"32"
 
 
-@pytest.mark.parametrize("seed", [0, LAN_SEED])
+@pytest.mark.parametrize("seed", range(2))
 def test_blind_writers_abort_as_soon_as_one_prewrite_has_lost(seed):
     durations = []
 

@@ -10,7 +10,7 @@ from argosy.txn.etcd.store import EtcdStore
 
 
 @pytest.fixture
-def cluster():
+def cluster(calm_network):
     with argosy.testing.cluster(nodes=1, seed=1) as opened:
         database = opened.database
         for key in (b"", b"c", b"m"):

@@ -11,7 +11,6 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.testing.sim.network import LAN
 from argosy.txn.leases import cleanup, reaper, table
 from argosy.txn.leases import client as client_module
 from argosy.txn.leases.attachments import commit_expiring
@@ -23,8 +22,8 @@ from argosy.txn.protocol.replies import StartTsTooOld
 
 
 @pytest.fixture
-def cluster(request):
-    with argosy.testing.cluster(nodes=3, seed=getattr(request, "param", 1)) as opened:
+def cluster(calm_network):  # A long delay would change the leader, and so restart the TTLs.
+    with argosy.testing.cluster(nodes=3, seed=1) as opened:
         yield opened
 
 
@@ -112,7 +111,6 @@ def test_a_new_leader_starts_a_full_ttl(cluster, db):
 
 def replace_leader(cluster, how):
     """Make another node lead the only range."""
-    cluster._ready_cluster.cluster.world.network.link_model = LAN  # Delays could cause further elections.
     cluster.run_for(2.5)  # A node that has just restarted cannot lead.
     old = cluster.leader("a")
     if how == "crash":
@@ -241,8 +239,6 @@ def test_an_expired_lease_fails_the_commit_and_nothing_is_written(db):
     assert list(db.scan()) == internal_rows(db) == []
 
 
-# The network of this seed has no long delays, which would change the leader and so restart the TTLs.
-@pytest.mark.parametrize("cluster", [2], indirect=True)
 def test_keys_with_a_ttl_share_leases_and_expire_on_time(cluster, db):
     for number in range(50):
         db.put(f"k{number}", "", ttl=100)

@@ -10,6 +10,7 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Send
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Refused
+from argosy.testing.runner import simulation
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.watch.client import KvWatch
@@ -18,8 +19,9 @@ from argosy.txn.watch.messages import ChangesRequest, PollResponse, PollWatches
 
 
 @pytest.fixture
-def cluster():
-    with argosy.testing.cluster(seed=4) as cluster:  # In this seed, no scrub or slow link wakes the groups.
+def cluster(calm_network, monkeypatch):
+    monkeypatch.setattr(simulation, "SCRUB_SECONDS", (3600.0,))  # A scrub would wake the groups, as a slow link does.
+    with argosy.testing.cluster() as cluster:
         yield cluster
 
 

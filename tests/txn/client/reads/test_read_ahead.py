@@ -11,7 +11,6 @@ from argosy.txn.client.reads import read_ahead
 from argosy.txn.evaluation import read as read_evaluation
 from argosy.txn.requests import read as read_requests
 
-LAN_SEED = 2  # a seed whose network has no long delays
 PAGE_ROWS = 4
 ROWS = [(b"k%03d" % number, b"%d" % number) for number in range(320)]
 
@@ -32,8 +31,8 @@ def pages(monkeypatch):
 
 
 @pytest.fixture
-def cluster(pages):
-    with argosy.testing.cluster(seed=LAN_SEED) as cluster:
+def cluster(pages, calm_network):
+    with argosy.testing.cluster() as cluster:
         cluster.database.batch(ROWS)
         for key, _ in ROWS[40::40]:
             cluster.split(key)

@@ -65,7 +65,7 @@ Modules
 - `errors`: the exception classes, and the mapping from SQLSTATE codes to them.
 - `lock`: the lock that serializes calls from threads, signal handlers and finalizers.
 - `memory`: an in-memory database that the connections of a pool share.
-- `types`: type objects and constructors.
+- `type_objects`: type objects and constructors.
 """
 
 from collections.abc import Sequence
@@ -94,7 +94,7 @@ from argosy.dbapi.errors import (
     Warning,
     translate_connect_error,
 )
-from argosy.dbapi.types import (
+from argosy.dbapi.type_objects import (
     BINARY,
     DATETIME,
     NUMBER,

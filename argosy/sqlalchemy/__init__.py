@@ -12,7 +12,7 @@ Modules
 - `urls`: the translation of a URL into the arguments of `dbapi.connect`.
 - `compiler`: the SQL text of names, queries and writes.
 - `ddl`: the SQL text of column types and schema changes.
-- `types`: conversions of parameters, literals and results.
+- `conversions`: conversions of parameters, literals and results.
 - `reflection`: the inspection methods, which read SHOW CATALOG.
 - `migrations`: the implementation that Alembic needs for each dialect.
 """

@@ -17,9 +17,9 @@ from argosy.dbapi.memory import SharedMemory
 from argosy.runtime.entry import MEMORY_PATH
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sqlalchemy.compiler import ArgosyCompiler, ArgosyIdentifierPreparer
+from argosy.sqlalchemy.conversions import IMPLEMENTATIONS
 from argosy.sqlalchemy.ddl import ArgosyDDLCompiler, ArgosyTypeCompiler
 from argosy.sqlalchemy.reflection import ReflectingDialect
-from argosy.sqlalchemy.types import IMPLEMENTATIONS
 from argosy.sqlalchemy.urls import connect_arguments
 
 ISOLATION_LEVELS = ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED", "AUTOCOMMIT")

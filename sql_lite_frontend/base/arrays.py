@@ -16,8 +16,6 @@ DIMENSIONS_MAX = 6
 ELEMENTS_MAX = 1 << 20
 CONTENT_MAX = 64 << 20  # characters or bytes in all elements, which may be many references to one long value
 SUBSCRIPT_MAX = (1 << 31) - 1
-# The declared types of the catalog's vectors, and those of their elements. A vector starts at subscript 0.
-VECTOR_ELEMENTS = {"INT2VECTOR": "SMALLINT", "OIDVECTOR": "OID"}
 
 Shape = tuple[tuple[int, int], ...]  # the lower bound and the length of each dimension
 
@@ -122,11 +120,6 @@ def vector(items: Sequence[Any]) -> Array:
     return Array(items, ((0, len(items)),))
 
 
-def element_declared(declared: str) -> str:
-    """Return the declared type of the elements of an array whose declared type is `declared`."""
-    return VECTOR_ELEMENTS.get(declared, declared)
-
-
 def stack(rows: Sequence[Array | None]) -> Array:
     """Return the array whose first dimension consists of `rows`. Raises 2202E unless they have one shape."""
     shapes = {() if row is None else row.shape for row in rows}
@@ -190,16 +183,6 @@ def format_json(array: Array, write: Callable[[Any], str]) -> str:
     return in_brackets(
         _nest(["null" if each is None else write(each) for each in array.items], array.shape, in_brackets)
     )
-
-
-def format_vector(array: Array) -> str:
-    """Return an int2vector or an oidvector as `1 2 3`."""
-    return " ".join(map(str, array.items))
-
-
-def parse_vector(text: str, read: Callable[[str], Any]) -> Array:
-    """Read the text of an int2vector or an oidvector. `read` returns the value of an element's text."""
-    return vector([read(each) for each in text.split()])
 
 
 def _malformed(text: str, reason: str) -> SqlError:

@@ -1,6 +1,7 @@
 """The annotations for SQL values at run time.
 
-The plan knows the SQL type of each value, and mypy cannot. sql_lite_frontend/base/values.py lists the Python types.
+The plan knows the SQL type of each value, and mypy cannot. Each module in sql_lite_frontend/base/datatypes/builtin/
+names its Python types.
 """
 
 from typing import Any, TypeAlias

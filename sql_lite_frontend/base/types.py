@@ -1,81 +1,86 @@
-"""The types of columns and expressions, their SQL names, and the rules for combining them."""
+"""The storage types, in which values are stored and computed, and the rules for combining them.
 
-from enum import Enum
-from typing import NamedTuple
+A column or an expression has a storage type and, if there is more to say, a *declared type* such as VARCHAR(40), INT4
+or an enum. What a type does is defined in sql_lite_frontend/base/datatypes/.
+"""
+
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol
+
+if TYPE_CHECKING:
+    from argosy.sql.base.datatypes.definition import DataType
+
+STORAGE_TYPES: dict[str, "Type"] = {}  # by the name that descriptors and pushed programs hold
 
 
-class Type(Enum):
-    """The type of a value. NULL is the type of a bare NULL and is compatible with every other type.
+class Type:
+    """A storage type. There is one object for each, so they are compared with `is`.
 
-    EXACT_REAL is the type of a decimal literal, and of an expression over such literals and INTEGERs. It is computed in
-    decimal (sql_lite_frontend/functions/exact.py), and takes the type of a NUMERIC or REAL that it is combined with. It
-    exists only inside a plan: no column has it, and results and messages present it as REAL.
-
-    ANY is a number or a text from row to row. It is the type of SQLite's `json_extract` and of a column without a type.
-
-    UNKNOWN is the type of a quoted literal or a parameter in PostgreSQL's dialect, until its context gives it one.
-
-    The values of the array types are `Array`s (arrays.py). An array's declared type is that of its elements.
+    The types that the engine's own rules mention are attributes of this class. Any other is created by its module.
     """
 
-    NULL = "NULL"
-    BOOLEAN = "BOOLEAN"
-    INTEGER = "INTEGER"
-    EXACT_REAL = "EXACT_REAL"
-    NUMERIC = "NUMERIC"
-    REAL = "REAL"
-    TEXT = "TEXT"
-    BLOB = "BLOB"
-    DATE = "DATE"
-    TIMESTAMP = "TIMESTAMP"
-    TIMESTAMPTZ = "TIMESTAMPTZ"
-    TIME = "TIME"
-    INTERVAL = "INTERVAL"
-    UUID = "UUID"
-    JSON = "JSON"
-    JSONB = "JSONB"
-    ANY = "ANY"
-    UNKNOWN = "UNKNOWN"
-    BOOLEAN_ARRAY = "BOOLEAN[]"
-    INTEGER_ARRAY = "INTEGER[]"
-    NUMERIC_ARRAY = "NUMERIC[]"
-    REAL_ARRAY = "REAL[]"
-    TEXT_ARRAY = "TEXT[]"
-    BLOB_ARRAY = "BLOB[]"
-    DATE_ARRAY = "DATE[]"
-    TIMESTAMP_ARRAY = "TIMESTAMP[]"
-    TIMESTAMPTZ_ARRAY = "TIMESTAMPTZ[]"
-    TIME_ARRAY = "TIME[]"
-    INTERVAL_ARRAY = "INTERVAL[]"
-    UUID_ARRAY = "UUID[]"
-    JSON_ARRAY = "JSON[]"
-    JSONB_ARRAY = "JSONB[]"
+    __slots__ = ("array", "element", "value")
 
-    @property
-    def element(self) -> "Type | None":
-        """The type of an array's elements, or None if this is not an array type."""
-        return _ELEMENT_TYPES.get(self)
+    NULL: ClassVar["Type"]  # the type of a bare NULL, which is compatible with every other type
+    BOOLEAN: ClassVar["Type"]
+    INTEGER: ClassVar["Type"]
+    # The type of a decimal literal, and of an expression over such literals and INTEGERs. It is computed in decimal
+    # (sql_lite_frontend/functions/exact.py), and takes the type of a NUMERIC or REAL that it is combined with. No
+    # column has it, and results and messages present it as REAL.
+    EXACT_REAL: ClassVar["Type"]
+    NUMERIC: ClassVar["Type"]
+    REAL: ClassVar["Type"]
+    TEXT: ClassVar["Type"]
+    BLOB: ClassVar["Type"]
+    DATE: ClassVar["Type"]
+    TIMESTAMP: ClassVar["Type"]
+    TIMESTAMPTZ: ClassVar["Type"]
+    TIME: ClassVar["Type"]
+    INTERVAL: ClassVar["Type"]
+    JSON: ClassVar["Type"]
+    JSONB: ClassVar["Type"]
+    ANY: ClassVar["Type"]  # a number or a text from row to row, as in SQLite's columns without a type
+    UNKNOWN: ClassVar["Type"]  # a quoted literal or a parameter in PostgreSQL's dialect, until its context gives a type
 
-    @property
-    def array(self) -> "Type":
-        """The type of an array of such values. An array of arrays has their type, and untyped values become TEXT."""
-        return self if self in _ELEMENT_TYPES else _ARRAY_TYPES.get(self, Type.TEXT_ARRAY)
+    def __init__(self, value: str, element: "Type | None" = None, array: "Type | None" = None) -> None:
+        """Create a type and, unless it borrows `array` from another, the type of its arrays."""
+        assert value not in STORAGE_TYPES, f"the storage type {value} exists already"
+        STORAGE_TYPES[value] = self
+        self.value = value
+        self.element = element  # None unless this is an array type
+        self.array: Type = self if element else array or Type(f"{value}[]", self)  # An array of arrays has their type.
 
     def __str__(self) -> str:
         return "REAL" if self is Type.EXACT_REAL else self.value
 
+    def __repr__(self) -> str:
+        return f"Type.{self.value}"
 
-_ELEMENT_TYPES = {kind: Type(kind.value.removesuffix("[]")) for kind in Type if kind.value.endswith("[]")}
-_ARRAY_TYPES = {element: kind for kind, element in _ELEMENT_TYPES.items()} | {Type.EXACT_REAL: Type.NUMERIC_ARRAY}
-ARRAY_TYPES = tuple(_ELEMENT_TYPES)
+
+Type.BOOLEAN, Type.TEXT, Type.BLOB, Type.JSON, Type.JSONB = map(Type, ("BOOLEAN", "TEXT", "BLOB", "JSON", "JSONB"))
+Type.INTEGER, Type.NUMERIC, Type.REAL, Type.INTERVAL = map(Type, ("INTEGER", "NUMERIC", "REAL", "INTERVAL"))
+Type.DATE, Type.TIME, Type.TIMESTAMP, Type.TIMESTAMPTZ = map(Type, ("DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ"))
+Type.NULL, Type.ANY, Type.UNKNOWN = (Type(each, array=Type.TEXT.array) for each in ("NULL", "ANY", "UNKNOWN"))
+Type.EXACT_REAL = Type("EXACT_REAL", array=Type.NUMERIC.array)
+
+
+class Typed(Protocol):
+    """Anything that has a type: a `TypeInfo`, a column, a cast or an expression."""
+
+    @property
+    def type(self) -> Type:
+        """The storage type."""
+
+    @property
+    def declared(self) -> "DataType | None":
+        """The declared type, or None if the storage type says everything. An array has that of its elements."""
 
 
 class TypeInfo(NamedTuple):
-    """The type and nullability of a parameter or a result column."""
+    """The type and nullability of a parameter, a result column or a type name."""
 
     type: Type
     nullable: bool = False
-    declared: str = ""  # the declared type, such as CHAR(2), if it says more than `type`
+    declared: "DataType | None" = None
 
 
 class TypesWithArrays(tuple[TypeInfo, ...]):
@@ -84,20 +89,12 @@ class TypesWithArrays(tuple[TypeInfo, ...]):
     __slots__ = ()
 
 
-class PreciseTypeInfo(TypeInfo):
-    """The type of a result column that comes straight from a column of type NUMERIC(digits, scale)."""
-
-    digits: int
-    scale: int
-
-
 # Ordered from narrowest to widest. Arithmetic on two types gives the wider one.
 NUMBER_TYPES = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)
+NUMBER_LIKE_TYPES = (*NUMBER_TYPES, Type.BOOLEAN)
 TEMPORAL_TYPES = (Type.DATE, Type.TIMESTAMP, Type.TIMESTAMPTZ)
 JSON_TYPES = (Type.JSON, Type.JSONB)
-# The types that are written as quoted text, so that a text parameter can stand for them too.
-TEXT_FORM_TYPES = (*TEMPORAL_TYPES, Type.TIME, Type.INTERVAL, Type.UUID, *JSON_TYPES)
-ANY_MEMBER_TYPES = (*NUMBER_TYPES, Type.BOOLEAN, Type.TEXT)
+ANY_MEMBER_TYPES = (*NUMBER_LIKE_TYPES, Type.TEXT)
 
 
 def common_type(left: Type, right: Type) -> Type | None:

@@ -4,9 +4,10 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD, with_length
+from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.binary import NULL_FIELD, binary_decoder, binary_encoder, with_length
-from argosy.sql.base.postgres.encodings import UTF8, Encoding
+from argosy.sql.base.text_formats.encodings import UTF8, Encoding
 from argosy.sql.base.types import TypeInfo
 
 ROW_BYTES_MAX = 16 << 20

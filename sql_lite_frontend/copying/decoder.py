@@ -10,12 +10,12 @@ from functools import partial
 from io import StringIO
 from typing import Any
 
-from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.declared import make_fit
+from argosy.sql.base.datatypes.pg_types import data_type
+from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.temporal import read_timestamp
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
-from argosy.sql.base.values import CASTS, fit_numeric, parse_bytea
+from argosy.sql.base.values import parse_bytea
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, decode_backslashes, selected_columns
 from argosy.sql.storage.catalog import Column
 
@@ -172,13 +172,8 @@ def _value_parser(column: Column) -> Callable[[str], Any]:
         parse = partial(_parse_moment, column.type)
     elif column.type in (Type.TEXT, Type.ANY):
         parse = str
-    if column.declared:
-        fit = elementwise(make_fit(column.declared, column.name), column.type)
-    elif column.digits:
-        fit = elementwise(partial(fit_numeric, digits=column.digits, scale=column.scale), column.type)
-    else:
-        return parse
-    return lambda text: fit(parse(text))
+    fit = data_type(column).fit(column.name)
+    return parse if fit is None else lambda text: fit(parse(text))
 
 
 def _parse_blob(text: str) -> bytes:

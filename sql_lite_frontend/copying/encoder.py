@@ -4,8 +4,8 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
+from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.values import to_text
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, selected_columns
 
 TEXT_ESCAPES = {"\\": "\\\\", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t", "\v": "\\v"}

@@ -6,7 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import PreciseTypeInfo, Type, TypeInfo, TypesWithArrays
+from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.join import build_join
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
@@ -180,11 +180,8 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
 
 
 def _type_info(expression: Any) -> TypeInfo:
-    if (precision := getattr(expression, "precision", None)) is None:
-        return TypeInfo(expression.type, expression.nullable, expression.declared)
-    info = PreciseTypeInfo(expression.type, expression.nullable, expression.declared)
-    info.digits, info.scale = precision
-    return info
+    declared = getattr(expression, "precision", None) or expression.declared
+    return TypeInfo(expression.type, expression.nullable, declared)
 
 
 def _type_infos(expressions: Sequence[Any]) -> tuple[TypeInfo, ...]:

@@ -11,6 +11,7 @@ from itertools import count
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.sql.base.datatypes.keys import NULL
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, PAGE_ROWS_MAX, SPANS_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.executor.index_pages import in_full_key_order
@@ -28,7 +29,7 @@ from argosy.sql.expression.compiler import (
 from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter, conjoin, split_conjuncts
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
-from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, NULL, encode_tuple, encode_value, prefix_end
+from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_tuple, encode_value, prefix_end
 from argosy.sql.storage.long_keys import BUCKET_KEY_LENGTH_MIN, prefix_span, stored_key, widen_to_buckets
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
@@ -18,8 +19,8 @@ class Field:
     table: str = ""
     position: int = -1  # column position in the table
     literal: bool = False  # whether `is_literal` holds for all of its values
-    declared: str = ""  # the declared type, such as CHAR(2), if it says more than `type`
-    precision: tuple[int, int] | None = None  # the digits and the scale of a NUMERIC column that has them
+    declared: DataType | None = None  # the declared type, such as CHAR(2), if it says more than `type`
+    precision: DataType | None = None  # the type of a column that is NUMERIC(digits, scale)
 
     def __str__(self) -> str:
         return f"{self.table}.{self.name}" if self.table else self.name
@@ -37,7 +38,7 @@ class Constant:
 
     value: Value
     type: Type
-    declared: str = ""
+    declared: DataType | None = None
 
     @property
     def nullable(self) -> bool:
@@ -63,7 +64,7 @@ class Parameter:
     nullable: bool
     name: str = ""
     literal: bool = True
-    declared: str = ""
+    declared: DataType | None = None
 
     def __str__(self) -> str:
         return self.name or f"?{self.position + 1}"
@@ -92,7 +93,7 @@ class Operation:
     exact: "Expression | None" = field(default=None, compare=False, repr=False)
     volatile: bool = field(default=False, compare=False)
     strict: bool = field(default=True, compare=False)
-    declared: str = field(default="", compare=False)
+    declared: DataType | None = field(default=None, compare=False)
 
     def __str__(self) -> str:
         inner = [str(each) for each in self.arguments]

@@ -4,17 +4,11 @@ from collections.abc import Callable
 from decimal import Context, Decimal, DecimalException
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.dynamic import to_any
+from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import (
-    CASTS,
-    DECIMAL_CONTEXT,
-    NUMERIC_PLACES_MAX,
-    check_integer,
-    check_real,
-    normalize_numeric,
-    to_any,
-)
+from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, check_integer, check_real, normalize_numeric
 
 # `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
 REMAINDER_CONTEXT = Context(prec=2 * NUMERIC_PLACES_MAX + 1)

@@ -5,10 +5,11 @@ from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from typing import Any
 
+from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.temporal import read_timestamp, to_timestamp
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import CASTS, EPOCH, MICROSECOND, date_to_days, days_to_date
+from argosy.sql.base.values import EPOCH, MICROSECOND, date_to_days, days_to_date
 
 _EXTRACTORS: dict[str, Callable[[datetime], int]] = {
     "year": lambda dt: dt.year,

@@ -20,7 +20,7 @@ from functools import partial
 from math import isinf
 from typing import Any
 
-from argosy.sql.base import values
+from argosy.sql.base.datatypes import registry
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
@@ -56,7 +56,7 @@ def to_real(value: Decimal) -> float:
 
 
 CASTS: dict[Type, Callable[[Any], Any]] = {
-    **values.CASTS,
+    **registry.CASTS,
     Type.NUMERIC: normalize_numeric,
     Type.REAL: to_real,
     Type.TEXT: lambda value: repr(to_real(value)),

@@ -10,8 +10,8 @@ from functools import partial
 from itertools import product
 from typing import Any, Literal, TypeVar
 
+from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.postgres.types import PgType, named_type
 from argosy.sql.base.types import Type
 
 T = TypeVar("T")

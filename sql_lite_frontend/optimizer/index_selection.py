@@ -12,6 +12,7 @@ from itertools import chain
 from math import prod
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.inet import INET_ORDER
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import SPANS_MAX
@@ -26,7 +27,6 @@ from argosy.sql.optimizer.implication import implies
 from argosy.sql.optimizer.sort_limit import Ordering, required_ordering, scan_direction
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import plan
-from argosy.sql.planner.binding.coercion import INET_ORDER
 from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
 from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES

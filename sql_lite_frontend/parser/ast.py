@@ -8,6 +8,7 @@ in sql_lite_frontend/parser/query/value_ast.py.
 from dataclasses import dataclass, field
 from typing import Any
 
+from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import Type
 from argosy.sql.parser.query.value_ast import Cast as Cast
@@ -362,7 +363,7 @@ SQLITE_SEQUENCE = "sqlite_sequence"
 
 @dataclass(frozen=True, slots=True)
 class ColumnDef:
-    """A column definition. `digits` and `scale` are those of NUMERIC(p, s), and are 0 otherwise.
+    """A column definition.
 
     `generation` is empty, `serial`, `autoincrement`, the `always` or `by default` of an identity, or `expression` for
     a column that is computed from `generated`. `rowid_type` means that the type is spelled INTEGER.
@@ -372,10 +373,8 @@ class ColumnDef:
     type: Type
     not_null: bool
     default: Expression | None
-    digits: int = 0
-    scale: int = 0
     location: int = -1
-    declared: str = ""
+    declared: DataType | None = None
     default_text: str = ""
     generation: str = ""
     sequence_options: SequenceOptions = ()

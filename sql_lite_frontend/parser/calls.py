@@ -3,11 +3,12 @@
 from collections.abc import Callable
 from typing import Any
 
-from argosy.sql.base.declared import ColumnType, resolve_type
+from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, Enumeration, enum_of
+from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
+from argosy.sql.base.datatypes.registry import resolve_type, type_info
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.enums import ENUM_SPELLING, enum_reference, is_enum
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES
 from argosy.sql.parser import ast
@@ -25,12 +26,11 @@ _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
 Convert = Callable[[Any], Any]
 
 
-def parse_column_type(parsed: Any, location: int) -> ColumnType:
+def parse_column_type(parsed: Any, location: int) -> TypeInfo:
     """Convert a type name. Raises 0A000 or 42601."""
     name, sizes = parsed.meta["name"], parsed.meta["sizes"]
     if name.removesuffix("[]") == ENUM_SPELLING and len(sizes) == 1:
-        kind = Type.TEXT if name == ENUM_SPELLING else Type.TEXT_ARRAY
-        return ColumnType(kind, declared=enum_reference(sizes[0], location))
+        return type_info(Enumeration(0, sizes[0], None, location), name != ENUM_SPELLING)
     if not all(each.isascii() and each.isdigit() and len(each) < 12 for each in sizes):
         raise SqlError(
             "42601", f"the size of {name[:40]} must be an integer, as in VARCHAR(50) or NUMERIC(10, 2)", location
@@ -42,12 +42,15 @@ def convert_cast(convert: Convert, parsed: Any) -> ast.Cast | ast.Call:
     """Convert `CAST(x AS type)`, `x::type` or `type 'literal'`."""
     check_args(parsed, "CAST", "this", "to")
     location, type_name = location_of(parsed), parsed.args["to"]
-    kind, digits, scale, declared = parse_column_type(type_name, location)
-    if is_enum(declared):
+    target = parse_column_type(type_name, location)
+    if enum_of(target):
         raise SqlError("0A000", "a cast to an enum type is not supported in this dialect", location, "use TEXT")
+    kind, _, declared = value_type(target)
     cast = ast.Cast(convert(parsed.this), kind, location, type_name.meta["name"] == "BYTEA", declared)
-    sizes = (ast.Constant(each, Type.INTEGER, location) for each in (digits, scale))
-    return ast.Call("fit", (cast, *sizes), location) if digits else cast
+    if (numeric := precision_of(target)) is None:
+        return cast
+    sizes = (ast.Constant(each, Type.INTEGER, location) for each in (numeric.digits, numeric.scale))
+    return ast.Call("fit", (cast, *sizes), location)
 
 
 def convert_call(convert: Convert, parsed: Any) -> ast.Call:

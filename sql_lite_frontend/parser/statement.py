@@ -2,7 +2,7 @@
 
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
-from argosy.sql.parser.schema.types import TypeChange
+from argosy.sql.parser.schema.enums_and_extensions import TypeChange
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.parser.utility.block_ast import Block
 

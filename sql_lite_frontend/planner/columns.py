@@ -1,13 +1,12 @@
 """The rules for writing to columns: conversion, NOT NULL, constant defaults, and what an update has to maintain."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
-from argosy.sql.base.arrays import elementwise
+from argosy.sql.base.datatypes.builtin.fractions import precision_of
+from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import fit_numeric
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -62,18 +61,9 @@ def coerce_to_column(column: Column, value: Expression, location: int) -> Expres
     if value.type is Type.UNKNOWN:
         return rules_of(Dialect.POSTGRES).to_column(column, value, Site(column.name, location))
     expression = assignment_cast(value, column.type, f"column {column.name}", location)
-    if column.digits:
-
-        def fit(number: Any, digits: int = column.digits, scale: int = column.scale) -> Any:
-            return fit_numeric(number, digits, scale)
-
-        expression = Operation(
-            f"fit_{column.digits}_{column.scale}",
-            (expression,),
-            column.type,
-            expression.nullable,
-            elementwise(fit, column.type),
-        )
+    if numeric := precision_of(column):
+        name, fit = f"fit_{numeric.digits}_{numeric.scale}", data_type(column).fit(column.name)
+        return enforce_not_null(column, Operation(name, (expression,), column.type, expression.nullable, fit))
     return enforce_not_null(column, fit_declared(expression, column.declared, column.name))
 
 

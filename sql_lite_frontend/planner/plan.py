@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, is_dataclass
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
@@ -134,8 +135,8 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
             nullable or not each.not_null,
             alias,
             position,
-            declared=each.declared,
-            precision=(each.digits, each.scale) if each.digits else None,
+            declared=value_type(each).declared,
+            precision=precision_of(each),
         )
         for position, each in enumerate(table.columns)
     )

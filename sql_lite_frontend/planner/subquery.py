@@ -11,7 +11,7 @@ from dataclasses import replace
 from operator import getitem
 from typing import Any
 
-from argosy.sql.base.arrays import element_declared
+from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import (

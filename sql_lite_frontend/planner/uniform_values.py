@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter
 from argosy.sql.parser import ast
@@ -30,7 +31,7 @@ def uniform_column(
 ) -> UniformColumn | None:
     """Return the uniform form of a column, if it has one. `infer` binds a cell, which gives its parameter a type."""
     given = [each for each in cells if type(each) is not ast.Constant or each.value is not None]
-    forms = {(each.type, each.declared, each.digits, each.scale) if type(each) is ast.Cast else None for each in given}
+    forms = {(each.type, each.declared) if type(each) is ast.Cast else None for each in given}
     if len(forms) != 1:
         return None
     leaves = [each.argument if type(each) is ast.Cast else each for each in cells]
@@ -59,7 +60,7 @@ def _literal_type(literals: Sequence[ast.Constant]) -> TypeInfo | None:
         return None
     if kind is Type.UNKNOWN and any(len(each.value) < 20 and _READS_CLOCK.fullmatch(each.value) for each in literals):
         return None
-    return TypeInfo(kind, True, declared.pop() if len(declared) == 1 else "")
+    return TypeInfo(kind, True, declared.pop() if len(declared) == 1 else None)
 
 
 def _parameter_type(
@@ -74,10 +75,6 @@ def _parameter_type(
             types[each] = types[positions[0]]
         distinct = {types[positions[0]]}
     kinds = {each.type for each in distinct}
-    if (
-        len(distinct) > 1
-        and kinds == {Type.INTEGER}
-        and {each.declared for each in distinct} <= {"SMALLINT", "INT4", ""}
-    ):
+    if len(distinct) > 1 and kinds == {Type.INTEGER} and {each.declared for each in distinct} <= {SMALLINT, INT4, None}:
         return TypeInfo(Type.INTEGER, True)  # Some drivers choose the width of an integer by its value.
     return distinct.pop() if len(distinct) == 1 and Type.UNKNOWN not in kinds else None

@@ -6,11 +6,11 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.encodings import UTF8, find_encoding, invalid_bytes
-from argosy.sql.base.postgres.text import text_decoder
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
 from argosy.sql.copying.decoder import RECORD_CHARS_MAX, Row, RowDecoder
 from argosy.sql.copying.encoder import RowWriter
@@ -206,7 +206,7 @@ class CopyIn:
         columns = _copied_columns(self._statement, table)
         self._transactions.is_fresh = False
         self._table, self.column_count, self.count = table, len(columns), 0
-        self._types = tuple(TypeInfo(each.type, True, each.declared) for each in columns)
+        self._types = tuple(map(value_type, columns))
         names, values = tuple(ast.Column("", each.name) for each in columns), map(ast.Parameter, range(len(columns)))
         insert = ast.Insert(name, names, (tuple(values),), overriding="system", dialect=Dialect.POSTGRES)
         self._insert = cached_statement(self._text, insert, self._types)

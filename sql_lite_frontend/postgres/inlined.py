@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from datetime import tzinfo
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.text import text_decoder
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.system.origins import compile_with_origins

@@ -6,10 +6,10 @@ from datetime import tzinfo
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.definition import Reader, Writer
+from argosy.sql.base.datatypes.pg_types import text_decoder, type_of_oid
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
-from argosy.sql.base.postgres.text import Decoder, Encoder, text_decoder
-from argosy.sql.base.postgres.types import type_of_oid
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.expression.compiler import Rows
@@ -297,11 +297,11 @@ class PostgresSession:
         """The session's time zone."""
         return self.text_style.zone
 
-    def text_encoder(self, info: TypeInfo) -> Encoder:
+    def text_encoder(self, info: TypeInfo) -> Writer:
         """Return the function that writes a non-NULL value under the present settings."""
         return self.text_style.encoder(info)
 
-    def text_decoder(self, info: TypeInfo) -> Decoder:
+    def text_decoder(self, info: TypeInfo) -> Reader:
         """Return the function that reads a value under the present settings."""
         return text_decoder(info, self.zone)
 

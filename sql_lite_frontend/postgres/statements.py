@@ -1,14 +1,14 @@
 """Prepared statements. They are planned before any parameter has a value, which gives their types."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.enums import enum_of
+from argosy.sql.base.datatypes.pg_types import pg_type_of, type_modifier
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.enums import is_enum, without_labels
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import pg_type_of, type_modifier
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import Executable
 from argosy.sql.executor.transaction_state import TransactionState
@@ -67,6 +67,11 @@ class Prepared:
             raise result_type_changed()
 
 
+def _without_labels(info: TypeInfo) -> TypeInfo:
+    enum = enum_of(info)
+    return TypeInfo(info.type, True, replace(enum, labels=None) if enum else info.declared)
+
+
 def _client_type(info: TypeInfo) -> tuple[int, int]:
     return pg_type_of(info).oid, type_modifier(info)
 
@@ -103,9 +108,9 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     if compiled is None:
         compiled = yield from build_plan(parsed, statement, prepared.parameter_types, schema, state)
         schema.cache_plan(parsed.plan_key, compiled)
-    if any(each == UNKNOWN or is_enum(each.declared) for each in prepared.parameter_types):
+    if any(each == UNKNOWN or enum_of(each) for each in prepared.parameter_types):
         # The statement may outlive the present labels of an enum type.
-        inferred = [TypeInfo(each.type, True, without_labels(each.declared)) for each in compiled.prepared.param_types]
+        inferred = [_without_labels(each) for each in compiled.prepared.param_types]
         prepared.parsed = cached_statement(parsed.text, parsed.statement, inferred)
         require_parameter_types(prepared)
         if (key := prepared.parsed.plan_key) is not None and key not in schema.plans:

@@ -5,8 +5,9 @@ The checker trusts no type and no nullability of an operation. It derives both f
 
 from dataclasses import dataclass
 
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.limits import COLUMNS_MAX
-from argosy.sql.base.types import ARRAY_TYPES, NUMBER_TYPES, Type
+from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation
 from argosy.sql.pushdown.program import (
@@ -31,7 +32,7 @@ SIMPLE_COST, CALL_COST, COSTLY_CALL_COST = 1, 3, 16
 LIKE_PASSES = 16
 _CHEAP_TYPES = frozenset((Type.INTEGER, Type.BOOLEAN, *STRING_TYPES))
 _STORED_TYPES = frozenset(NULL_PLACEHOLDERS)
-_ORDERED_TYPES = frozenset(Type) - {Type.ANY, Type.UNKNOWN, *ARRAY_TYPES}
+_ORDERED_TYPES = frozenset(PLAIN_TYPES) - {Type.ANY, Type.UNKNOWN}
 # The input types of each aggregate.
 AGGREGATE_INPUTS = {
     **dict.fromkeys(("count", "min", "max"), _ORDERED_TYPES),

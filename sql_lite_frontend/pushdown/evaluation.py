@@ -10,14 +10,13 @@ from functools import lru_cache, wraps
 from itertools import repeat
 from typing import Any, ParamSpec, TypeVar, cast
 
-from argosy.node.base.codec import typed_decoder
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import Rows, compile_non_null_values, compile_projection
 from argosy.sql.functions.aggregate import AGGREGATES, Count, Sum
 from argosy.sql.pushdown.checker import check_program
-from argosy.sql.pushdown.program import GROUPS_MAX, PATTERN_CHARS_MAX, SINGLE, Program
+from argosy.sql.pushdown.program import GROUPS_MAX, PATTERN_CHARS_MAX, SINGLE, Program, decode_program
 from argosy.sql.pushdown.values import STRING_TYPES, decode_arguments, encode_rows
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
@@ -31,7 +30,6 @@ PROGRAM_CACHE_SIZE = 128
 
 P = ParamSpec("P")
 T = TypeVar("T")
-_decode_program = typed_decoder(Program)
 
 
 def _declining(function: Callable[P, T]) -> Callable[P, T]:
@@ -70,7 +68,7 @@ class CompiledProgram:
 
 @lru_cache(PROGRAM_CACHE_SIZE)
 def _compile(body: bytes) -> CompiledProgram:
-    return CompiledProgram(_decode_program(body))
+    return CompiledProgram(decode_program(body))
 
 
 @_declining

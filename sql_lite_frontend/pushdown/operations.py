@@ -9,8 +9,9 @@ import operator
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
-from argosy.sql.base.values import CASTS, ilike, like
+from argosy.sql.base.values import ilike, like
 from argosy.sql.expression.compiler import COMPARISON_OPS
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions import exact

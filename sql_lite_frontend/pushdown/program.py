@@ -4,9 +4,12 @@ The expressions are one list of nodes in postfix order, so decoding them needs n
 program. They are its *arguments*, so statements that differ only in their values share a compiled program.
 """
 
+from operator import attrgetter
 from typing import Final, NamedTuple
 
-from argosy.sql.base.types import Type
+import msgspec
+
+from argosy.sql.base.types import STORAGE_TYPES, Type
 from argosy.sql.storage.row_encoding import OlderRows
 
 PROGRAM_VERSION: Final = 1  # A node declines any other. Raise it when the meaning of an existing operation changes.
@@ -54,3 +57,8 @@ class Program(NamedTuple):
     nodes: tuple[Node, ...]
     has_condition: bool
     aggregates: tuple[str, ...] | None
+
+
+# A type travels as its name.
+encode_program = msgspec.msgpack.Encoder(enc_hook=attrgetter("value")).encode
+decode_program = msgspec.msgpack.Decoder(Program, dec_hook=lambda _, name: STORAGE_TYPES[name]).decode

@@ -3,19 +3,20 @@
 MessagePack carries integers, floats, booleans, text and bytes as they are. Other types travel in their stored form.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from decimal import Decimal
 from itertools import islice
-from typing import Any
 
 from argosy.node.base.codec import encode, typed_decoder
+from argosy.sql.base.datatypes.definition import Converter
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_integer, check_real
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.pushdown.program import SINGLE, Slot
-from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES, VALUE_DECODERS, VALUE_ENCODERS
+from argosy.sql.storage.row_encoding import VALUE_DECODERS, VALUE_ENCODERS
 
-Converter = Callable[[Any], Any]
 DECIMAL_TYPES = (Type.NUMERIC, Type.EXACT_REAL)
 STRING_TYPES = (Type.TEXT, Type.BLOB, *JSON_TYPES)  # the types whose values have no fixed limit on their size
 DECIMAL_CHARS_MAX = NUMERIC_DIGITS_MAX + 16  # with a sign, a point, leading zeros or an exponent
@@ -39,25 +40,26 @@ _DECODERS: dict[Type, Converter] = {
 }
 _CHECKS: dict[Type, Converter] = {Type.INTEGER: check_integer, Type.REAL: check_real}
 _ENCODED_CLASSES: dict[Type, type] = {
-    **dict.fromkeys(FIXED_WIDTH_CODES, int),
+    **{
+        storage: int if kind.struct_code else bytes for storage, kind in PLAIN_TYPES.items() if storage is not Type.NULL
+    },
     **dict.fromkeys((Type.TEXT, *JSON_TYPES, *DECIMAL_TYPES), str),
-    **dict.fromkeys((Type.BLOB, Type.INTERVAL, Type.UUID), bytes),
     Type.REAL: float,
     Type.BOOLEAN: bool,
 }
-_decode_values = typed_decoder(list[Any])
-_decode_rows = typed_decoder(list[tuple[Any, ...]])
+_decode_values = typed_decoder(list[Value])
+_decode_rows = typed_decoder(list[tuple[Value, ...]])
 
 
-def encode_arguments(slots: Sequence[Slot], values: Sequence[Any]) -> bytes:
+def encode_arguments(slots: Sequence[Slot], values: Sequence[Value]) -> bytes:
     """Encode one value or list for each slot, as a flat list."""
-    encoded: list[Any] = []
+    encoded: list[Value] = []
     for slot, value in zip(slots, values, strict=True):
         encoded += _convert_column((value,) if slot.length == SINGLE else value, _ENCODERS.get(slot.type))
     return encode(encoded)
 
 
-def decode_arguments(slots: Sequence[Slot], body: bytes) -> list[Any]:
+def decode_arguments(slots: Sequence[Slot], body: bytes) -> list[Value]:
     """Decode untrusted arguments. A list becomes a set. Raises an exception unless each value has its slot's type."""
     encoded = _decode_values(body)
     if len(encoded) != sum(1 if each.length == SINGLE else each.length for each in slots):
@@ -71,7 +73,7 @@ def decode_arguments(slots: Sequence[Slot], body: bytes) -> list[Any]:
     ]
 
 
-def _decode_argument(slot: Slot, encoded: Any) -> Any:
+def _decode_argument(slot: Slot, encoded: Value) -> Value:
     if encoded is None and slot.nullable:
         return None
     if type(encoded) is not _ENCODED_CLASSES.get(slot.type):
@@ -96,5 +98,5 @@ def _convert_rows(rows: Rows, converters: Sequence[Converter | None]) -> Rows:
     return list(zip(*map(_convert_column, zip(*rows, strict=True), converters), strict=True))
 
 
-def _convert_column(values: Sequence[Any], convert: Converter | None) -> Sequence[Any]:
+def _convert_column(values: Sequence[Value], convert: Converter | None) -> Sequence[Value]:
     return values if convert is None else [None if each is None else convert(each) for each in values]

@@ -7,9 +7,11 @@ from math import isfinite
 from operator import is_not
 from typing import Any
 
+from argosy.sql.base.datatypes.parameters import check_parameter
+from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, SQL_TYPES, check_parameter
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.executor.bulk_insert import LOAD_BATCH_ROWS
 from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.parser.parameters import Parameters, ParameterSpec

@@ -11,10 +11,13 @@ from functools import lru_cache
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.pg_types import text_decoder
+from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.types import TEXT_FORM_TYPES, Type, TypeInfo
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import Executable, compile_bulk_plan, prepare
 from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.scan import InMemoryScan
@@ -88,7 +91,7 @@ def _bind(
 
     yield from state.workspace.in_slices(convert, list(statement.rows))
     types = tuple(
-        TypeInfo(column.type, not column.not_null or None in each, column.declared if is_declared else "")
+        TypeInfo(column.type, not column.not_null or None in each, value_type(column).declared if is_declared else None)
         for column, each in zip(columns, values, strict=True)
     )
     key = ("", (table.name, positions, statement.alternative, statement.overriding, types, is_declared))
@@ -109,11 +112,9 @@ def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Any]:
 
 
 def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Any]:
-    from argosy.sql.base.postgres.text import text_decoder
-
     is_zoned = Type.TIMESTAMPTZ in (column.type, column.type.element)
     read = text_decoder(column, state.environment().zone) if is_zoned else text_decoder(column)
-    target = TypeInfo(column.type, True, column.declared)
+    target = value_type(column)
     return [
         None
         if each.value is None

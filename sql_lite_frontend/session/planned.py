@@ -5,11 +5,11 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.enums import UnresolvedTypeError
+from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.enums import UnresolvedTypeError
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.base.values import SQL_TYPES
 from argosy.sql.executor.builder import (
     Executable,
     compile_bulk_plan,

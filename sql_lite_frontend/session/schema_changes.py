@@ -9,7 +9,7 @@ from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.bulk_insert import bulk_insert
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
-from argosy.sql.parser.schema import changes, types
+from argosy.sql.parser.schema import changes, enums_and_extensions
 from argosy.sql.planner.stored.enums import references_in, resolve_enums
 from argosy.sql.session.planned import parameter_types, prepare_statement
 from argosy.sql.statements.alter.statement import alter
@@ -29,11 +29,11 @@ from argosy.sql.storage.key_encoding import table_prefix
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
     changes.EmptySchema: empty_schema,
-    types.CreateEnum: create_enum,
-    types.AlterEnum: alter_enum,
-    types.DropEnum: drop_enums,
-    types.CreateExtension: create_extension,
-    types.DropExtension: drop_extensions,
+    enums_and_extensions.CreateEnum: create_enum,
+    enums_and_extensions.AlterEnum: alter_enum,
+    enums_and_extensions.DropEnum: drop_enums,
+    enums_and_extensions.CreateExtension: create_extension,
+    enums_and_extensions.DropExtension: drop_extensions,
 }
 
 
@@ -95,7 +95,7 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
     param_types = parsed.param_types or parameter_types(params)
     query, _ = yield from bind_query(context, statement.query, param_types, parsed.param_spec.positions)
     columns = tuple(
-        ast.ColumnDef(each.name, each.type, False, None, each.digits, each.scale, declared=each.declared)
+        ast.ColumnDef(each.name, each.type, False, None, declared=each.declared)
         for each in result_columns(context, query, statement.columns, statement.table.location)
     )
     created = yield from _create_table(context, ast.CreateTable(statement.table, columns, (), statement.if_not_exists))

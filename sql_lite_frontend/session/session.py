@@ -9,9 +9,10 @@ from functools import partial
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.sql.base.datatypes.parameters import check_parameter
+from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.base.values import SQL_TYPES, check_parameter
 from argosy.sql.executor.builder import Executable
 from argosy.sql.executor.references.enforcement import run_deferred_checks
 from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState

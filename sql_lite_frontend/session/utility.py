@@ -11,7 +11,7 @@ from argosy.sql.executor.generation.calls import SessionCalls
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
-from argosy.sql.parser.schema.types import TypeChange
+from argosy.sql.parser.schema.enums_and_extensions import TypeChange
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.planned import parameter_types, prepare_statement

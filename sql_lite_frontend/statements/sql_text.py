@@ -5,21 +5,22 @@ and CHECK conditions have no escape syntax and are written as they are stored.
 """
 
 import re
-from dataclasses import replace
 from decimal import Decimal
 from math import isfinite
-from typing import Any
 
-from argosy.sql.base.arrays import Array, element_declared
-from argosy.sql.base.enums import ENUM_SPELLING, is_enum, parse_enum
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.arrays import element_declared
+from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, enum_of
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES, TEXT_FORM_TYPES, to_text
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import NUMERIC_DIGITS_MAX, SQL_TYPES, to_text
+from argosy.sql.base.values import NUMERIC_DIGITS_MAX
 from argosy.sql.storage.catalog import Column
 
 _MAY_NEED_ESCAPE = re.compile(r"[^ -\[\]-~]")  # A backslash, or anything but printable ASCII.
 
 
-def format_literal(value: Any) -> str:
+def format_literal(value: Value) -> str:
     """Return a constant expression that stores exactly `value` in a column of its type."""
     if value is None:
         return "NULL"
@@ -38,8 +39,8 @@ def format_literal(value: Any) -> str:
             return "TRUE" if value else "FALSE"
         case Type.NUMERIC:
             return _numeric_literal(value)
-        case Type.DATE | Type.TIMESTAMP | Type.TIMESTAMPTZ | Type.TIME | Type.INTERVAL | Type.UUID:
-            return f"{sql_type} '{to_text(value)}'"
+        case _ if sql_type in TEXT_FORM_TYPES:
+            return PLAIN_TYPES[sql_type].literal.format(type=sql_type, text=to_text(value).replace("'", "''"))
     text = repr(value)
     return "CAST('-0.0' AS REAL)" if text == "-0.0" else text  # A zero literal has no sign.
 
@@ -68,8 +69,6 @@ def _numeric_literal(value: Decimal) -> str:
 
 def format_type(column: Column) -> str:
     """Return the column's type with its parameters."""
-    if column.type.element:
-        return format_type(replace(column, type=column.type.element, declared=element_declared(column.declared))) + "[]"
-    if is_enum(column.declared):
-        return f"{ENUM_SPELLING}({format_literal(parse_enum(column.declared).name)})"
-    return f"NUMERIC({column.digits}, {column.scale})" if column.digits else column.declared or str(column.type)
+    storage, declared = column.type.element or column.type, element_declared(column.declared)
+    name = f"{ENUM_SPELLING}({format_literal(enum.name)})" if (enum := enum_of(column)) else str(declared or storage)
+    return name + "[]" * bool(column.type.element)

@@ -9,7 +9,6 @@ databases.py            the databases that CREATE DATABASE adds, each with a cat
 counters.py             the counters of sequences and row ids
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space
 row_encoding.py         the format of row values
-array_encoding.py       the format of an array in a row
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
 long_keys.py            the keys of index entries whose values are too long for a key

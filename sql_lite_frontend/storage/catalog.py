@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.cache import StatementCache
-from argosy.sql.base.enums import EnumType
+from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PLAN_CACHE_SIZE
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_table

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
 from argosy.sql.storage.descriptor_encoding import encode_descriptor, encode_table
 from argosy.sql.storage.descriptors import Index, Sequence, Table, View
 from argosy.sql.storage.key_encoding import (
@@ -56,8 +56,8 @@ def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     """Write a table's descriptor, the names of its indexes and the references of its foreign keys. Raises 0A000."""
     for column in table.columns:
         # Such a value is written as a name, but a row would keep only its number.
-        if column.type in (Type.INTEGER, Type.INTEGER_ARRAY) and column.declared.startswith("REG"):
-            message = f"a table column of type {column.declared.lower()} is not supported"
+        if column.declared in OID_ALIASES.values():
+            message = f"a table column of type {str(column.declared).lower()} is not supported"
             raise SqlError("0A000", message, hint=f"make column {column.name} an oid or a text")
     transaction.put(table_key(table.name), encode_table(table))
     for each in table.indexes:

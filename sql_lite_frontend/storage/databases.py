@@ -13,6 +13,7 @@ from dataclasses import replace
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.base.errors import SqlError
 from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
@@ -39,7 +40,7 @@ _SHARED_PREFIXES = (
 
 def catalog_prefix(database_id: int) -> bytes:
     """Return the bytes that precede the catalog keys of a created database."""
-    return keys.CATALOGS_PREFIX + keys.encode_integer(database_id)
+    return keys.CATALOGS_PREFIX + encode_integer(database_id)
 
 
 def keyspace_of(database_id: int) -> Keyspace:

@@ -4,19 +4,28 @@ Format 4 stores a descriptor as (field name, value) pairs, without the fields th
 table as a tuple of fixed fields. It is written whenever it holds the whole descriptor, so that clients of earlier
 releases can use every table that needs no newer feature. Format 5 is format 4 for a descriptor that has a type or a
 text of PostgreSQL's dialect, which makes the clients that would misread it refuse it.
+
+Only this module knows how a declared type is stored.
 """
 
+import json
 import re
+from collections.abc import Iterator
 from dataclasses import fields, is_dataclass
-from enum import Enum
-from functools import cache
+from functools import cache, lru_cache
 from types import UnionType
-from typing import Any, TypeVar, get_args, get_origin, get_type_hints
+from typing import TypeVar, get_args, get_origin, get_type_hints
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.sql.base.enums import EnumType
+from argosy.sql.base.datatypes.builtin.enums import Enumeration, EnumType
+from argosy.sql.base.datatypes.builtin.fractions import Numeric, precision_of
+from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
+from argosy.sql.base.datatypes.builtin.text import Record
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.registry import REGISTERED_TYPES, TYPE_NAMES, resolve_type, type_info
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import Type
+from argosy.sql.base.rows import Value
+from argosy.sql.base.types import STORAGE_TYPES, Type
 from argosy.sql.storage.descriptors import Check, Column, Index, Sequence, Table, View
 from argosy.sql.storage.versions import needs_postgres_version
 
@@ -26,6 +35,8 @@ TUPLE_FORMAT_TYPES = frozenset({"BOOLEAN", "INTEGER", "NUMERIC", "REAL", "TEXT",
 # Format 3 does not tell a UNIQUE constraint from a unique index, except by the generated name.
 GENERATED_UNIQUE_NAME = re.compile(r"_key\d*$")
 
+_ENUM = "ENUM "
+_SPELLINGS = {str(each): each for each in REGISTERED_TYPES if type_info(each).declared}
 _field_types = cache(get_type_hints)
 
 
@@ -64,36 +75,86 @@ def _too_new(feature: str) -> SqlError:
     return SqlError("0A000", message, hint="upgrade this program's argosy package")
 
 
-def _to_plain(value: Any) -> Any:
+def spell_declared(declared: DataType | None) -> str:
+    """Return the stored spelling of a declared type. Apart from an enum's, it is the type's SQL."""
+    if not isinstance(declared, Enumeration):
+        return str(declared or "")
+    parts = (declared.id, declared.name, declared.labels)
+    # Earlier releases take any parenthesis for the start of a modifier.
+    return _ENUM + json.dumps(parts, ensure_ascii=False, separators=(",", ":")).replace("(", "\\u0028")
+
+
+@lru_cache(512)
+def _read_declared(text: str) -> DataType | None:
+    if not text or text in _SPELLINGS:
+        return _SPELLINGS.get(text)
+    if text.startswith(_ENUM):
+        type_id, name, labels = json.loads(text.removeprefix(_ENUM))
+        return Enumeration(type_id, name, tuple(labels))
+    if text.startswith("RECORD "):
+        return Record(tuple(re.findall(r" (.*?):(\w+)", text)))
+    name, *sizes = text.removesuffix(")").split("(")
+    if name not in TYPE_NAMES:
+        raise _too_new(f"the type {name}")
+    return resolve_type(name, list(map(int, sizes)), -1).declared
+
+
+def _precision(column: Column) -> tuple[int, int]:
+    numeric = precision_of(column)
+    return (numeric.digits, numeric.scale) if numeric else (0, 0)
+
+
+def _stored_fields(descriptor: object) -> Iterator[tuple[str, object]]:
+    """Yield the fields that differ from their defaults. The precision of a NUMERIC is two fields after `default`."""
+    assert is_dataclass(descriptor), "every part of a descriptor is a dataclass"
+    for each in fields(descriptor):
+        value = getattr(descriptor, each.name)
+        if isinstance(descriptor, Sequence) and each.name == "declared":
+            value = SEQUENCE_TYPES[value] or None
+        if value != each.default and not isinstance(value, Numeric):
+            yield each.name, value
+        if isinstance(descriptor, Column) and each.name == "default":
+            yield from (pair for pair in zip(("digits", "scale"), _precision(descriptor), strict=True) if pair[1])
+
+
+def _to_plain(value: object) -> object:
+    if isinstance(value, DataType):
+        return spell_declared(value)
     if is_dataclass(value):
-        pairs = ((each, getattr(value, each.name)) for each in fields(value))
-        return tuple((each.name, _to_plain(item)) for each, item in pairs if item != each.default)
+        return tuple((name, _to_plain(item)) for name, item in _stored_fields(value))
     if isinstance(value, tuple):
         return tuple(map(_to_plain, value))
-    return value.value if isinstance(value, Enum) else value
+    return value.value if isinstance(value, Type) else value
 
 
-def _from_plain(kind: Any, value: Any) -> Any:
+def _from_plain(kind: object, value: Value) -> Value:
     if get_origin(kind) is UnionType:
         return None if value is None else _from_plain(get_args(kind)[0], value)
     if get_origin(kind) is tuple:
         return tuple(_from_plain(get_args(kind)[0], each) for each in value)
     if kind is Type:
-        if value not in [each.value for each in Type]:
+        if value not in STORAGE_TYPES:
             raise _too_new(f"the type {value}")
-        return Type(value)
+        return STORAGE_TYPES[value]
+    if kind is DataType:
+        return _read_declared(value)
     if not isinstance(kind, type) or not is_dataclass(kind):
         return value
-    types = _field_types(kind)
-    for name, _ in value:
+    types, stored, values = _field_types(kind), dict(value), dict[str, object]()
+    if kind is Column and "digits" in stored:
+        values["declared"] = Numeric(stored.pop("digits"), stored.pop("scale", 0))
+    if kind is Sequence and "declared" in stored:
+        values["declared"] = {name: each for each, name in SEQUENCE_TYPES.items()}[stored.pop("declared")]
+    for name, each in stored.items():
         if name not in types:
             raise _too_new(f"the field {name}")
-    return kind(**{name: _from_plain(types[name], each) for name, each in value})
+        values[name] = _from_plain(types[name], each)
+    return kind(**values)
 
 
-def _to_tuple(table: Table) -> tuple[Any, ...]:
+def _to_tuple(table: Table) -> tuple[Value, ...]:
     columns = tuple(
-        (each.name, each.type.value, each.not_null, each.default, each.digits, each.scale) for each in table.columns
+        (each.name, each.type.value, each.not_null, each.default, *_precision(each)) for each in table.columns
     )
     indexes = tuple(
         (each.id, each.name, each.columns, each.suffix_columns, each.unique, each.building) for each in table.indexes
@@ -102,13 +163,16 @@ def _to_tuple(table: Table) -> tuple[Any, ...]:
     return table.id, table.name, columns, table.primary_key, indexes, table.next_index_id, checks
 
 
-def _from_tuple(*parts: Any) -> Table:
+def _from_tuple(*parts: Value) -> Table:
     table_id, name, stored_columns, primary_key, stored_indexes, next_index_id, checks = parts
-    columns = tuple(Column(column_name, Type(type_name), *rest) for column_name, type_name, *rest in stored_columns)
+    columns = tuple(
+        Column(column_name, STORAGE_TYPES[kind], not_null, default, declared=Numeric(digits, scale) if digits else None)
+        for column_name, kind, not_null, default, digits, scale in stored_columns
+    )
     indexes = tuple(_index_from_tuple(*each) for each in stored_indexes)
     return Table(table_id, name, columns, primary_key, indexes, next_index_id, tuple(Check(*each) for each in checks))
 
 
-def _index_from_tuple(*parts: Any) -> Index:
+def _index_from_tuple(*parts: Value) -> Index:
     index_id, name, columns, suffix, unique, building = parts
     return Index(index_id, name, columns, suffix, unique, building, unique and bool(GENERATED_UNIQUE_NAME.search(name)))

@@ -10,7 +10,8 @@ from collections.abc import Sequence as Items
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from argosy.sql.base.declared import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
+from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
+from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, index_prefix
@@ -26,11 +27,10 @@ class Column:
 
     - `default` is a constant default encoded as a one-column row, or empty. `default_text` is the source text of a
       default that is computed for each row.
-    - `digits` is 0 unless the type is NUMERIC(p, s).
     - `id` survives renames and is never reused within the table. The table assigns it if it is 0.
     - `missing` is the column's value in rows that were written before it was added, encoded like `default`.
     - A `hidden` column has no name in SQL. Hidden columns come after all others.
-    - `declared` is the type as declared, such as `CHAR(2)`. It is empty if `type`, `digits` and `scale` say everything.
+    - `declared` is the type as declared, such as `CHAR(2)`. It is None if `type` says everything.
     - `sequence` names the sequence that the column owns, which is dropped with it. `identity` is empty, `serial`,
       `always`, `by default` or `autoincrement`.
     - With `autoincrement`, the sequence serves a key that follows the highest one in the table.
@@ -43,12 +43,10 @@ class Column:
     type: Type
     not_null: bool
     default: bytes = b""
-    digits: int = 0
-    scale: int = 0
     id: int = 0
     missing: bytes = b""
     hidden: bool = False
-    declared: str = ""
+    declared: DataType | None = None
     default_text: str = ""
     identity: str = ""
     sequence: str = ""
@@ -394,7 +392,7 @@ class Sequence:
     maximum: int = 2**63 - 1
     cycle: bool = False
     cache: int = 1
-    declared: str = ""
+    declared: DataType | None = None
     owner_id: int = 0
     comment: str = ""
     counter_id: int = 0

@@ -24,85 +24,23 @@ collide with keys of the key-value API.
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
-leading columns form one span. Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded text
-contains none.
+leading columns form one span.
 """
 
-import struct
 from collections.abc import Callable, Iterable
-from datetime import date, datetime, time
-from decimal import Decimal
-from typing import Any
-from uuid import UUID
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.definition import Sender
+from argosy.sql.base.datatypes.keys import ARRAY, ARRAY_END, INTEGER_ZERO, NULL_ELEMENT, encode_integer, encode_real
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
 from argosy.sql.base.floats import NotANumber
-from argosy.sql.base.interval import Interval, total_micros
-from argosy.sql.base.temporal import time_to_micros
-from argosy.sql.base.values import date_to_days, timestamp_to_micros
+from argosy.sql.base.rows import Value
+from argosy.sql.base.types import Type
 
-NULL = b"\x01"
-FALSE, TRUE = b"\x02", b"\x03"
-INTEGER_ZERO = 0x20  # An integer of n bytes starts with 0x20 + n, or with 0x20 - n if it is negative.
-TAG_BYTES = [bytes((each,)) for each in range(0x38)]
-REAL = b"\x38"
-NUMERIC_NEGATIVE, NUMERIC_ZERO, NUMERIC_POSITIVE = b"\x40", b"\x41", b"\x42"
-EXPONENT_ZERO = 0x8000
-TEXT, BLOB = b"\x48", b"\x49"
-ARRAY, ARRAY_END, NULL_ELEMENT = b"\x50", b"\x01", b"\x51"  # The last two sort before and after every element.
-ESCAPED_ZERO, ESCAPED_ONE, END = b"\x01\x02", b"\x01\x03", b"\x01\x01"
 MAX_BYTE = b"\xff"  # greater than the first byte of every encoded value
 
 CATALOG_TABLE_ID = 0
 PRIMARY_INDEX_ID = 1  # the index that holds a table's rows
-
-_uint64 = struct.Struct(">Q")
-_double = struct.Struct(">d")
-
-
-def encode_integer(value: int) -> bytes:
-    """Encode an integer as a tag for its sign and length, followed by its big-endian bytes."""
-    size = (value.bit_length() + 7) >> 3
-    if value >= 0:
-        return TAG_BYTES[INTEGER_ZERO + size] + value.to_bytes(size, "big")
-    return TAG_BYTES[INTEGER_ZERO - size] + (value + (1 << (8 * size)) - 1).to_bytes(size, "big")
-
-
-def decode_integer(encoded: bytes) -> int:
-    """Decode the result of `encode_integer`."""
-    size, value = encoded[0] - INTEGER_ZERO, int.from_bytes(encoded[1:], "big")
-    return value if size >= 0 else value - (1 << (8 * -size)) + 1
-
-
-def encode_real(value: float) -> bytes:
-    """Encode a float as its IEEE 754 bits with the sign bit flipped, or all bits if negative. -0.0 becomes 0.0."""
-    (bits,) = _uint64.unpack(_double.pack(value + 0.0))
-    return REAL + _uint64.pack(bits ^ (0xFFFFFFFFFFFFFFFF if bits >> 63 else 1 << 63))
-
-
-def encode_numeric(value: Decimal) -> bytes:
-    """Encode a decimal as its sign, exponent and digits without trailing zeros, inverted if it is negative."""
-    if not value:
-        return NUMERIC_ZERO
-    digits = "".join(map(str, value.as_tuple().digits)).rstrip("0")
-    exponent = (EXPONENT_ZERO + value.adjusted()).to_bytes(2, "big")
-    body = exponent + bytes(ord(each) - ord("0") + 2 for each in digits) + b"\x01"
-    if value > 0:
-        return NUMERIC_POSITIVE + body
-    return NUMERIC_NEGATIVE + bytes(0xFF - each for each in body)
-
-
-def encode_bytes(value: bytes) -> bytes:
-    """Escape the bytes 0 and 1, and append a terminator that sorts before any continuation."""
-    return value.replace(b"\x01", ESCAPED_ONE).replace(b"\x00", ESCAPED_ZERO) + END
-
-
-def _encode_any(value: tuple[int, Any]) -> bytes:
-    """Encode a value of type ANY. Equal numbers get the same key, and all numbers sort before text."""
-    member = value[1]
-    if isinstance(member, str):
-        return encode_value(member)
-    return encode_numeric(Decimal(int(member) if abs(member) < 2**64 and member == int(member) else repr(member)))
 
 
 def _encode_array(array: Array) -> bytes:
@@ -112,31 +50,20 @@ def _encode_array(array: Array) -> bytes:
     return b"".join((ARRAY, *elements, ARRAY_END, *map(encode_integer, shape)))
 
 
-ENCODERS: dict[type, Callable[[Any], bytes]] = {
-    type(None): lambda _: NULL,
-    bool: lambda value: TRUE if value else FALSE,
-    int: encode_integer,
-    float: encode_real,
+ENCODERS: dict[type, Sender] = {
+    **{each: PLAIN_TYPES[kind].key for each, kind in SQL_TYPES.items()},
     NotANumber: encode_real,
-    Decimal: encode_numeric,
-    str: lambda value: TEXT + encode_bytes(value.encode()),
-    bytes: lambda value: BLOB + encode_bytes(value),
-    date: lambda value: encode_integer(date_to_days(value)),
-    datetime: lambda value: encode_integer(timestamp_to_micros(value)),
-    time: lambda value: encode_integer(time_to_micros(value)),
-    Interval: lambda value: encode_integer(total_micros(value)),
-    UUID: lambda value: BLOB + encode_bytes(value.bytes),
-    tuple: _encode_any,
+    tuple: PLAIN_TYPES[Type.ANY].key,
     Array: _encode_array,
 }
 
 
-def encode_value(value: Any) -> bytes:
+def encode_value(value: Value) -> bytes:
     """Encode one value of any SQL type, or None."""
     return ENCODERS[type(value)](value)
 
 
-def encode_tuple(values: Iterable[Any]) -> bytes:
+def encode_tuple(values: Iterable[Value]) -> bytes:
     """Encode a sequence of values by concatenation."""
     return b"".join([ENCODERS[type(value)](value) for value in values])
 

@@ -1,9 +1,8 @@
 """The format of row values, designed to be unpacked with a single `struct` call.
 
     header       1 + the layout version, and one bit per column that is set for NULL
-    fixed part   per column: 8 bytes for INTEGER, REAL, TIME, TIMESTAMP and TIMESTAMPTZ, 4 for DATE, 1 for BOOLEAN,
-                 and for other types the 4-byte end offset of the column's data
-    data         the bytes of the columns of those other types, concatenated
+    fixed part   per column: the value if its type has a `struct_code`, or else the 4-byte end offset of its data
+    data         the bytes of the columns without a `struct_code`, concatenated
 
 A reader unpacks the columns that it needs and skips the rest, so a row without NULLs costs one call and one comparison.
 Primary key columns are stored here too, and the key serves only for ordering. sql_lite_frontend/storage/row_decoder.py
@@ -13,113 +12,30 @@ Adding or dropping a column starts a new layout version and leaves the stored ro
 the layout of its own version.
 """
 
-from collections.abc import Callable, Sequence
-from decimal import Decimal
+from collections.abc import Sequence
 from functools import lru_cache
-from struct import Struct
-from typing import Any, NamedTuple
-from uuid import UUID
+from struct import Struct, calcsize
+from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.interval import Interval
-from argosy.sql.base.temporal import micros_to_time, time_to_micros
-from argosy.sql.base.types import ARRAY_TYPES, Type
-from argosy.sql.base.values import (
-    EPOCH_UTC,
-    MICROSECOND,
-    date_to_days,
-    days_to_date,
-    micros_to_timestamp,
-    timestamp_to_micros,
-)
-from argosy.sql.storage.array_encoding import array_decoder, array_encoder
+from argosy.sql.base.datatypes.builtin.arrays import array_decoder, array_encoder
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES
+from argosy.sql.base.rows import Value
+from argosy.sql.base.types import Type
 
 FIRST_VERSION_BYTE = 1
 LAYOUT_VERSIONS_MAX = 32  # A table that would need more is rewritten.
-FIXED_WIDTH_CODES = {
-    Type.INTEGER: "q",
-    Type.REAL: "d",
-    Type.TIMESTAMP: "q",
-    Type.DATE: "i",
-    Type.BOOLEAN: "?",
-    Type.TIMESTAMPTZ: "q",
-    Type.TIME: "q",
-}
-CODE_SIZES = {"q": 8, "d": 8, "i": 4, "?": 1, "I": 4}
 END_OFFSET_CODE = "I"
-INTERVAL_PARTS = Struct("<iiq")  # months, days and microseconds
-_ELEMENTS = [kind.element for kind in ARRAY_TYPES if kind.element]
-
-
-def _decode_decimal(stored: bytes) -> Decimal:
-    return Decimal(stored.decode("ascii"))
-
-
-def _encode_any(value: tuple[int, Any]) -> bytes:
-    member = value[1]
-    return (
-        f"t{member}" if isinstance(member, str) else f"{'i' if isinstance(member, int) else 'r'}{member!r}"
-    ).encode()
-
-
-def _decode_any(stored: bytes) -> tuple[int, Any]:
-    kind, text = stored[:1], stored[1:].decode()
-    return (1, text) if kind == b"t" else (0, int(text) if kind == b"i" else float(text))
-
-
-# Converters from stored form to value. Types that are not listed need no conversion.
-VALUE_DECODERS: dict[Type, Callable[[Any], Any]] = {
-    Type.TEXT: bytes.decode,
-    Type.NUMERIC: _decode_decimal,
-    Type.DATE: days_to_date,
-    Type.TIMESTAMP: micros_to_timestamp,
-    Type.TIMESTAMPTZ: lambda micros: EPOCH_UTC + micros * MICROSECOND,
-    Type.TIME: micros_to_time,
-    Type.INTERVAL: lambda stored: Interval(*INTERVAL_PARTS.unpack(stored)),
-    Type.UUID: lambda stored: UUID(bytes=stored),
-    Type.JSON: bytes.decode,
-    Type.JSONB: bytes.decode,
-    Type.ANY: _decode_any,
-}
-VALUE_ENCODERS: dict[Type, Callable[[Any], Any]] = {
-    Type.TEXT: str.encode,
-    Type.NUMERIC: lambda value: str(value).encode("ascii"),
-    Type.DATE: date_to_days,
-    Type.TIMESTAMP: timestamp_to_micros,
-    Type.TIMESTAMPTZ: timestamp_to_micros,
-    Type.TIME: time_to_micros,
-    Type.INTERVAL: lambda value: INTERVAL_PARTS.pack(*value.parts),
-    Type.UUID: lambda value: value.bytes,
-    Type.JSON: str.encode,
-    Type.JSONB: str.encode,
-    Type.ANY: _encode_any,
-}
-VALUE_DECODERS |= {
-    kind.array: array_decoder(FIXED_WIDTH_CODES.get(kind), VALUE_DECODERS.get(kind)) for kind in _ELEMENTS
-}
-VALUE_ENCODERS |= {
-    kind.array: array_encoder(FIXED_WIDTH_CODES.get(kind), VALUE_ENCODERS.get(kind)) for kind in _ELEMENTS
-}
-
+_STORED = {storage: kind for storage, kind in PLAIN_TYPES.items() if kind.filler is not None}
+_ARRAYS = {storage.array: kind for storage, kind in _STORED.items() if storage.array.element is storage}
+FIXED_WIDTH_CODES = {storage: kind.struct_code for storage, kind in _STORED.items() if kind.struct_code}
+# The converters between values and stored forms. Types that are not listed need no conversion.
+VALUE_DECODERS = {storage: kind.decode for storage, kind in _STORED.items() if kind.decode}
+VALUE_DECODERS |= {storage: array_decoder(kind.struct_code, kind.decode) for storage, kind in _ARRAYS.items()}
+VALUE_ENCODERS = {storage: kind.encode for storage, kind in _STORED.items() if kind.encode}
+VALUE_ENCODERS |= {storage: array_encoder(kind.struct_code, kind.encode) for storage, kind in _ARRAYS.items()}
 # The filler that is stored for a NULL. Readers ignore it because the column's NULL bit is set.
-NULL_PLACEHOLDERS: dict[Type, Any] = {
-    Type.BOOLEAN: False,
-    Type.INTEGER: 0,
-    Type.REAL: 0.0,
-    Type.NUMERIC: "",
-    Type.TEXT: "",
-    Type.BLOB: b"",
-    Type.DATE: days_to_date(0),
-    Type.TIMESTAMP: micros_to_timestamp(0),
-    Type.TIMESTAMPTZ: EPOCH_UTC,
-    Type.TIME: micros_to_time(0),
-    Type.INTERVAL: Interval(0, 0, 0),
-    Type.UUID: UUID(int=0),
-    Type.JSON: "",
-    Type.JSONB: "",
-    Type.ANY: (1, ""),
-    **dict.fromkeys(ARRAY_TYPES, Array()),
-}
+NULL_PLACEHOLDERS = {storage: kind.filler for storage, kind in _STORED.items()} | dict.fromkeys(_ARRAYS, Array())
 
 
 class OlderRows(NamedTuple):
@@ -155,7 +71,7 @@ class RowLayout:
         """Return whether the column at `position` has a variable width."""
         return self.types[position] not in FIXED_WIDTH_CODES
 
-    def encode(self, row: Sequence[Any]) -> bytes:
+    def encode(self, row: Sequence[Value]) -> bytes:
         """Encode a row whose values already have the types of their columns."""
         parts, header = list(row), self.no_nulls_header
         if None in parts:
@@ -195,7 +111,7 @@ class RowLayout:
                 parts[position] = len(parts) + 1
                 code += each
             else:
-                code += f"{CODE_SIZES[each]}x"
+                code += f"{calcsize('<' + each)}x"
         return Struct(code), {
             position: (parts[position], parts[starts[position]] if starts.get(position, -1) >= 0 else -1)
             for position in wanted

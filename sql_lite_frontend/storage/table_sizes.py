@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from itertools import takewhile
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.keys import ESCAPED_ONE, ESCAPED_ZERO, INTEGER_ZERO, decode_integer
 from argosy.sql.base.types import Type
 from argosy.sql.storage.catalog import Table
-from argosy.sql.storage.key_encoding import ESCAPED_ONE, ESCAPED_ZERO, INTEGER_ZERO, decode_integer, prefix_end
+from argosy.sql.storage.key_encoding import prefix_end
 from argosy.txn.client.transaction import KvTransaction
 
 SAMPLE_ROWS = 256  # keys that are read at each end of a table

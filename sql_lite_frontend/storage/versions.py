@@ -2,41 +2,42 @@
 
 from collections.abc import Iterator
 from dataclasses import fields, is_dataclass
-from typing import Any
 
-from argosy.sql.base.declared import POSTGRES_TYPES
-from argosy.sql.base.enums import is_enum
+from argosy.sql.base.datatypes.builtin.enums import Enumeration
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.registry import postgres_spelling
 from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import postgres_source
+from argosy.sql.storage.descriptors import Sequence
 
 POSTGRES_VERSION = 2
 _NEW_FIELDS = ("deferral", "nulls_not_distinct", "method", "triggers_disabled")
 _TEXT_FIELDS = ("text", "default_text", "default_source", "generated", "generated_text", "predicate")
 
 
-def needs_postgres_version(node: Any) -> bool:
+def needs_postgres_version(node: object) -> bool:
     """Return whether a descriptor, or the AST of a schema change, has a type or a text of PostgreSQL's dialect."""
     return any(_is_postgres(name, value) for name, value in _leaves(node))
 
 
-def _is_postgres(field: str, value: Any) -> bool:
+def _is_postgres(field: str, value: object) -> bool:
     if field in _NEW_FIELDS:
         return bool(value)
     if isinstance(value, Type):
         return value.element is not None
-    if not isinstance(value, str):
-        return False
-    if field == "declared":
-        return value in POSTGRES_TYPES or is_enum(value)
-    return field in _TEXT_FIELDS and bool(postgres_source(value))
+    if isinstance(value, DataType):
+        return field == "declared" and (bool(postgres_spelling(value)) or isinstance(value, Enumeration))
+    return isinstance(value, str) and field in _TEXT_FIELDS and bool(postgres_source(value))
 
 
-def _leaves(node: Any) -> Iterator[tuple[str, Any]]:
+def _leaves(node: object) -> Iterator[tuple[str, object]]:
     """Yield the plain values in a tree of dataclasses and tuples, each with the name of its field."""
     pending = [("", node)]
     while pending:
         name, value = pending.pop()
-        if is_dataclass(value):
+        if isinstance(value, Sequence):  # Its type may be INT4, but is stored as INTEGER.
+            continue
+        if is_dataclass(value) and not isinstance(value, DataType):
             pending += ((each.name, getattr(value, each.name)) for each in fields(value))
         elif isinstance(value, tuple):
             pending += ((name, each) for each in value)

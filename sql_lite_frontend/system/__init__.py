@@ -4,7 +4,7 @@ A system table is a leaf of an ordinary plan. Its rows are computed from the des
 transaction sees, and are cached under the catalog version like plans are. This package performs no I/O, and only a
 statement in PostgreSQL's dialect imports it.
 
-    types      the names, lengths and precisions of types
+    type_names the names, lengths and precisions of types
     objects    relations and constraints, and their OIDs
     builtins   built-in functions, operators, collations and operator classes
     context    the catalog and the session as one statement sees them

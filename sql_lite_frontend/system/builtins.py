@@ -3,9 +3,9 @@
 from functools import cache
 from typing import NamedTuple
 
-from argosy.sql.base.postgres.types import PG_TYPES, PgType
+from argosy.sql.base.datatypes.pg_types import PG_TYPES, PgType
 from argosy.sql.planner.system.listing import Routine, builtin_routines
-from argosy.sql.system.types import OIDS, find_type, format_type
+from argosy.sql.system.type_names import OIDS, find_type, format_type
 
 HEAP_OID, BTREE_OID = 2, 403
 INDEX_METHODS = {"": BTREE_OID, "gist": 783, "gin": 2742, "brin": 3580, "spgist": 4000}  # by `Index.method`

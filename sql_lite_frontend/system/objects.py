@@ -11,15 +11,15 @@ from functools import cache
 from typing import Any, NamedTuple
 from zlib import crc32
 
-from argosy.sql.base.enums import EnumType
-from argosy.sql.base.postgres.types import PgType, enum_type
+from argosy.sql.base.datatypes.builtin.enums import EnumType
+from argosy.sql.base.datatypes.pg_types import PgType, enum_type
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.planner.stored.sequences import SEQUENCE_COLUMNS, row_key_sequence
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Sequence, Table, View
-from argosy.sql.system.types import type_key
+from argosy.sql.system.type_names import type_key
 
 NAMESPACES = {PG_CATALOG: 11, PUBLIC: 2200, INFORMATION_SCHEMA: 13318}
 # Argosy's objects have no owner. Each session sees its own user under this OID, as the owner of everything.

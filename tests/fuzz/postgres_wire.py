@@ -9,10 +9,8 @@ from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.framing import MessageQueue
 from argosy.gateway.postgres.scram import MECHANISM, ScramExchange
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder, named_type, text_decoder, text_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.binary import binary_decoder, binary_encoder
-from argosy.sql.base.postgres.text import text_decoder, text_encoder
-from argosy.sql.base.postgres.types import named_type
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
 from argosy.txn.access.passwords import Verifier
 from tests.argosy.gateway.postgres import wire

@@ -25,6 +25,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "msgspec": (
         "node/base/codec.py",
         "argosy/backup/manifest.py",
+        "sql_lite_frontend/pushdown/program.py",
         "sql_lite_frontend/shell/transfer/reading/json_reader.py",
     ),
     "trio": (
@@ -147,7 +148,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/postgres/*",
         "sql_lite_frontend/storage/key_encoding.py",
         "sql_lite_frontend/system/*",
-        "argosy/dbapi/types.py",
+        "argosy/dbapi/type_objects.py",
         SHELL,
     ),
     "random": (
@@ -160,12 +161,10 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
         "argosy/api/mapping/keys.py",
-        "sql_lite_frontend/base/values.py",
-        "sql_lite_frontend/base/postgres/*",
+        "sql_lite_frontend/base/datatypes/parameters.py",
+        "sql_lite_frontend/base/datatypes/builtin/uuid.py",
         "sql_lite_frontend/functions/environment.py",
         "sql_lite_frontend/functions/postgres/extensions.py",
-        "sql_lite_frontend/storage/*_encoding.py",
-        "sql_lite_frontend/executor/spill/codec.py",
     ),
     # modules that can execute data as code, and another database
     "pickle": (),

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from argosy.gateway.postgres.frontend_messages import PROTOCOL_3_0
+from argosy.sql.base.datatypes.pg_types import pg_type_of, type_modifier
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.encodings import UTF8, Encoding
-from argosy.sql.base.postgres.types import pg_type_of, type_modifier
+from argosy.sql.base.text_formats.encodings import UTF8, Encoding
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.system.origins import COMPUTED, Origin
 

@@ -5,9 +5,11 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 
 from argosy.gateway.postgres.backend_messages import COPY_DONE, copy_response, message, row_description
+from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD
+from argosy.sql.base.datatypes.definition import Receiver, Sender
+from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.binary import NULL_FIELD, Decoder, Encoder, binary_decoder, binary_encoder
-from argosy.sql.base.postgres.encodings import UTF8, decode_text, encode_text
+from argosy.sql.base.text_formats.encodings import UTF8, decode_text, encode_text
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.system.origins import TypesWithOrigins
 from argosy.sql.postgres.copying import CopyOut
@@ -38,7 +40,7 @@ def expand_codes(codes: Codes, count: int, what: str) -> Codes:
     return codes
 
 
-def _row_encoder(encoders: list[Encoder]) -> Callable[[Sequence[Any]], bytes]:
+def _row_encoder(encoders: list[Sender]) -> Callable[[Sequence[Any]], bytes]:
     def encode_row(row: Sequence[Any]) -> bytes:
         parts = []
         for encode, value in zip(encoders, row, strict=True):
@@ -60,7 +62,7 @@ class Formats:
         self.encoding = UTF8
         self._session = session
         self._style: Any = None
-        self._decoders: dict[tuple[Types, Codes], list[Decoder]] = {}
+        self._decoders: dict[tuple[Types, Codes], list[Receiver]] = {}
         self._rows: dict[object, RowFormat] = {}
         self._cached_columns = 0
 
@@ -99,14 +101,14 @@ class Formats:
             self._cached_columns += len(types) + 1
         return found
 
-    def _decoder(self, info: TypeInfo, code: int) -> Decoder:
+    def _decoder(self, info: TypeInfo, code: int) -> Receiver:
         encoding = self.encoding
         if code:
             return binary_decoder(info, encoding)
         read = self._session.text_decoder(info)
         return lambda data: read(decode_text(data, encoding))
 
-    def _encoder(self, info: TypeInfo, code: int) -> Encoder:
+    def _encoder(self, info: TypeInfo, code: int) -> Sender:
         encoding = self.encoding
         if code:
             return binary_encoder(info, encoding)

@@ -4,8 +4,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from argosy.sql.base.postgres.text import Encoder
-from argosy.sql.base.postgres.text import text_encoder as default_text_encoder
+from argosy.sql.base.datatypes import pg_types
+from argosy.sql.base.datatypes.definition import Writer
+from argosy.sql.base.types import TypeInfo
 
 SERVER_VERSION = "17.0"  # Clients choose their catalog queries by this version.
 
@@ -47,6 +48,6 @@ class Backend:
     settings: RowSource = tuple
     prepared: RowSource = tuple
     cursors: RowSource = tuple
-    text_encoder: Callable[[Any], Encoder] = default_text_encoder
+    text_encoder: Callable[[TypeInfo], Writer] = pg_types.text_encoder
     started_at: float | None = None
     addresses: tuple[str, int, str, int] | None = None

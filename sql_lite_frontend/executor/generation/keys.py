@@ -4,13 +4,14 @@ from collections.abc import Container
 from itertools import groupby
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.keys import decode_integer, encode_integer
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
 from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
-from argosy.sql.storage.key_encoding import decode_integer, encode_integer, prefix_end
+from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.txn.client.transaction import KvTransaction
 

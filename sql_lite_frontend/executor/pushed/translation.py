@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import takewhile
 
-from argosy.node.base.codec import encode
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
@@ -23,6 +22,7 @@ from argosy.sql.pushdown.program import (
     Node,
     Program,
     Slot,
+    encode_program,
 )
 from argosy.sql.pushdown.values import STRING_TYPES
 from argosy.sql.storage.index_entries import entry_layout
@@ -152,7 +152,7 @@ def _translate(
         types = check_program(program).result_types
     except Declined:
         return None
-    body, fields = encode(program), tuple(each for each in outputs if isinstance(each, Field))
+    body, fields = encode_program(program), tuple(each for each in outputs if isinstance(each, Field))
     if len(body) > PROGRAM_BYTES_MAX:
         return None
     return Pushdown(body, slots, tuple(writer.arguments), types, condition, fields, residual)

@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.sql.base.enums import is_enum
+from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -60,7 +60,7 @@ def referenced_key(child: Table, key: ForeignKey, parent: Table, location: int =
         if column.type is not target.type and not (column.type in NUMBER_TYPES and target.type in NUMBER_TYPES):
             message = f"{subject} compares column {column.name}, which is {column.type}, with {target.type}"
             raise SqlError("42804", message, location, f"give it the type of {parent.name}.{target.name}")
-        if column.declared != target.declared and (is_enum(column.declared) or is_enum(target.declared)):
+        if column.declared != target.declared and (enum_of(column) or enum_of(target)):
             message = f"{subject} compares an enum type with another type in column {column.name}"
             raise SqlError("42804", message, location, f"give it the type of {parent.name}.{target.name}")
     return positions, index

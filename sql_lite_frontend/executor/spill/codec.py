@@ -5,25 +5,32 @@ module does most of the work.
 """
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from datetime import date, datetime, time
 from decimal import Decimal
-from uuid import UUID
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.interval import Interval
+from argosy.sql.base.datatypes.definition import Converter, DataType
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
 from argosy.sql.base.rows import Value
 from argosy.sql.expression.compiler import Rows
 
+
+def _as_text(kind: DataType) -> tuple[Converter, Converter]:
+    """Return the functions that convert a value to and from its stored form, with text in place of bytes."""
+    encode, decode = kind.encode or bytes, kind.decode or bytes
+    if kind.struct_code:
+        return encode, decode
+    return lambda value: encode(value).decode("latin-1"), lambda text: decode(text.encode("latin-1"))
+
+
 NATIVE_TYPES = frozenset((type(None), bool, int, float, str))
-CONVERTERS: dict[type, tuple[Callable[[Value], Value], Callable[[Value], Value]]] = {
-    bytes: (lambda value: value.decode("latin-1"), lambda text: text.encode("latin-1")),
+CONVERTERS: dict[type, tuple[Converter, Converter]] = {
+    **{each: _as_text(PLAIN_TYPES[kind]) for each, kind in SQL_TYPES.items() if each not in NATIVE_TYPES},
     Decimal: (str, Decimal),
     date: (date.toordinal, date.fromordinal),
     datetime: (datetime.isoformat, datetime.fromisoformat),
     time: (time.isoformat, time.fromisoformat),
-    Interval: (lambda value: value.parts, lambda parts: Interval(*parts)),
-    UUID: (str, UUID),
 }
 DECODERS = {kind.__name__: decode for kind, (_, decode) in CONVERTERS.items()}
 NATIVE, MIXED, ARRAY, RETAINED = "native", "mixed", "array", "retained"

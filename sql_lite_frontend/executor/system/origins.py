@@ -2,7 +2,9 @@
 
 from dataclasses import replace
 
-from argosy.sql.base.postgres.types import type_modifier
+from argosy.sql.base.datatypes.builtin.fractions import precision_of
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.pg_types import type_modifier
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.builder import Executable, compile_plan
@@ -40,10 +42,10 @@ def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
     return replace(compiled, column_types=types)
 
 
-def numeric_precisions(root: plan.Node) -> list[tuple[int, int]]:
-    """Return the digits and the scale of the table column that each output of a query passes on, or zeros."""
+def numeric_precisions(root: plan.Node) -> list[DataType | None]:
+    """Return the type of the NUMERIC(p, s) column that each output of a query passes on, or None."""
     columns = {field: table.columns[position] for field, (table, position) in _sources(root).items()}
-    return [(columns[each].digits, columns[each].scale) if each in columns else (0, 0) for each in root.fields]
+    return [precision_of(columns[each]) if each in columns else None for each in root.fields]
 
 
 def _sources(root: plan.Node) -> Sources:

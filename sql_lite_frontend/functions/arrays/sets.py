@@ -8,8 +8,8 @@ from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, quote_element
+from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.text import text_decoder
 from argosy.sql.base.types import JSON_TYPES, Type
 
 Row = tuple[Any, ...]

@@ -12,10 +12,11 @@ from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, format_json
+from argosy.sql.base.datatypes.builtin.dynamic import to_any
+from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import to_any, to_text
 from argosy.sql.functions.library import json_paths
 from argosy.sql.functions.library.json_paths import MISSING, Path, TextStep, follow, sqlite_path, text_array
 from argosy.sql.functions.limits import check_text_length

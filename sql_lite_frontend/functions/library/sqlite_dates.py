@@ -4,10 +4,11 @@ import re
 from datetime import date, datetime, timedelta
 
 from argosy.sql.base import temporal
+from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import DAY_MICROS, parse_interval
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import CASTS, micros_to_timestamp, timestamp_to_micros
+from argosy.sql.base.values import micros_to_timestamp, timestamp_to_micros
 from argosy.sql.functions import date_time
 from argosy.sql.functions.library.times import in_range
 

@@ -7,14 +7,14 @@ from math import isfinite
 from typing import Any, cast
 
 from argosy.sql.base import json_text
-from argosy.sql.base.arrays import Array, element_declared, format_json
+from argosy.sql.base.arrays import Array, format_json
+from argosy.sql.base.datatypes.builtin.arrays import element_declared
+from argosy.sql.base.datatypes.pg_types import OID_TYPES, pg_type_of, text_encoder
+from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load, quote
-from argosy.sql.base.postgres import dates
-from argosy.sql.base.postgres.text import text_encoder
-from argosy.sql.base.postgres.types import OID_TYPES, pg_type_of
+from argosy.sql.base.text_formats import dates
 from argosy.sql.base.types import JSON_TYPES, Type, TypeInfo
-from argosy.sql.base.values import to_text
 from argosy.sql.functions.library import json_paths, json_values
 from argosy.sql.functions.library.json_paths import MISSING, TextStep
 from argosy.sql.functions.limits import check_length, check_text_length

@@ -9,8 +9,8 @@ from typing import Any
 from argosy.sql.base import interval
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import DAY_MICROS, HOUR_MICROS, MINUTE_MICROS, SECOND_MICROS, Interval, truncating_divmod
-from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, to_local
 from argosy.sql.base.temporal import time_to_micros, to_timestamp
+from argosy.sql.base.text_formats.dates import find_zone, from_local, out_of_range, to_local
 from argosy.sql.base.values import DECIMAL_CONTEXT, timestamp_to_micros
 from argosy.sql.functions import date_time
 from argosy.sql.functions.postgres.arithmetic import divide_numeric

@@ -9,9 +9,9 @@ from functools import partial
 from itertools import product
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
-from argosy.sql.base.postgres.fitting import RANGE_CHECKS
 from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions import environment as sources
 from argosy.sql.functions.postgres.arithmetic import (

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from argosy.sql.base.postgres.types import PgType, named_type
+from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.functions.postgres.conversions import is_implicit
 from argosy.sql.functions.registry import Overload
 

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import named_type
 from argosy.sql.functions.builtin import OVERLOADS
 from argosy.sql.functions.registry import Function, in_postgres
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.text import read_bytea
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.text import read_bytea
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
 from argosy.sql.functions import scalar

@@ -9,7 +9,7 @@ from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import MONTH_DAYS, SECOND_MICROS, Interval
-from argosy.sql.base.postgres.dates import find_zone, from_local, out_of_range, read_interval, to_local
+from argosy.sql.base.text_formats.dates import find_zone, from_local, out_of_range, read_interval, to_local
 from argosy.sql.functions.library import templates, times
 from argosy.sql.functions.library.time_input import read_time
 from argosy.sql.functions.postgres.arithmetic import division_by_zero

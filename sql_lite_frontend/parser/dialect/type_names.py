@@ -5,7 +5,7 @@ from typing import Any
 from sqlglot import exp
 from sqlglot.tokenizer_core import TokenType
 
-from argosy.sql.base.declared import REFUSED_TYPE_NAMES, TYPE_NAMES
+from argosy.sql.base.datatypes.registry import REFUSED_TYPE_NAMES, TYPE_NAMES
 
 _NAMES = frozenset((*TYPE_NAMES, *REFUSED_TYPE_NAMES))
 _PREFIXES = frozenset(" ".join(name.split()[: count + 1]) for name in _NAMES for count in range(name.count(" ") + 1))

@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import Any
 
 from argosy.sql.base.cache import StatementCache
+from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LONG_STATEMENT_CHARS, STATEMENT_CACHE_SIZE
 from argosy.sql.base.types import Type, TypeInfo
@@ -32,7 +33,7 @@ _PART = re.compile(
 _IRREGULAR = re.compile(r"--|/\*|\$|[\w&]\Z|\A\s*\Z")
 _TYPES = {
     "text": TypeInfo(Type.UNKNOWN, True),
-    "int4": TypeInfo(Type.INTEGER, True, "INT4"),
+    "int4": TypeInfo(Type.INTEGER, True, INT4),
     "int8": TypeInfo(Type.INTEGER, True),
     "numeric": TypeInfo(Type.NUMERIC, True),
 }

@@ -6,10 +6,10 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from argosy.sql.base.declared import ColumnType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression import calls, casts, operators, sql_json, values
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, Rule, syntax_name, unsupported, unwrap
@@ -127,6 +127,6 @@ class Translator(ExpressionBudget):
         alias = fields["alias"]["aliasname"] if "alias" in fields else name
         return ast.TableName(name, alias, location, schema, POSTGRES)
 
-    def column_type(self, type_name: Node) -> ColumnType:
+    def column_type(self, type_name: Node) -> TypeInfo:
         """Translate a TypeName or its fields."""
         return casts.column_type(self, type_name.get("TypeName", type_name))

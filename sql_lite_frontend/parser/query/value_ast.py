@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
+from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import Type
 
@@ -14,7 +15,7 @@ class Constant:
     value: Any
     type: Type
     location: int = -1
-    declared: str = ""  # as in sql_lite_frontend/base/declared.py
+    declared: DataType | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,10 +68,8 @@ class Cast:
     type: Type
     location: int = -1
     bytea: bool = False
-    declared: str = ""  # as in sql_lite_frontend/base/declared.py
+    declared: DataType | None = None
     dialect: Dialect = Dialect.ARGOSY
-    digits: int = 0  # those of NUMERIC(digits, scale), in PostgreSQL's dialect
-    scale: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -98,8 +98,8 @@ def _drop(reader: TokenReader) -> changes.DropMember:
 
 def _alter_column(reader: TokenReader, column: ast.Column) -> Any:
     if reader.accept_any("SET DATA TYPE", "TYPE"):
-        kind, digits, scale, declared = parse_column_type(reader.parse("types")[0], column.location)
-        definition = ast.ColumnDef(column.name, kind, False, None, digits, scale, column.location, declared)
+        kind, _, declared = parse_column_type(reader.parse("types")[0], column.location)
+        definition = ast.ColumnDef(column.name, kind, False, None, column.location, declared)
         if reader.accept("COLLATE"):
             read_collation(reader)
         return changes.SetType(

@@ -2,14 +2,14 @@
 
 from collections.abc import Callable
 
-from argosy.sql.base.enums import ENUM_SPELLING
+from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import exp
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.alter_table import parse_alter, read_cascade
+from argosy.sql.parser.schema.enums_and_extensions import TypeChange, parse_create_enum, parse_drop_enum
 from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
-from argosy.sql.parser.schema.types import TypeChange, parse_create_enum, parse_drop_enum
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
 from argosy.sql.parser.tokens import TokenReader
 

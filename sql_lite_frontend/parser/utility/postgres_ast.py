@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from argosy.sql.base.declared import ColumnType
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 
 FETCH_ALL = (1 << 63) - 1  # the count of FETCH ALL
@@ -53,7 +53,7 @@ class Prepare:
     """A PREPARE statement. The parameters of `statement` belong to it, and `tag` is its command tag."""
 
     name: str
-    types: tuple[ColumnType, ...]
+    types: tuple[TypeInfo, ...]
     statement: Any
     parameter_count: int
     tag: str

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.parser import ast
@@ -24,9 +25,9 @@ FIXED_OPTIONS: dict[str, tuple[str, Any]] = {
     "NO CYCLE": ("cycle", False),
     "CYCLE": ("cycle", True),
     "OWNED BY NONE": ("owner", None),
-    **dict.fromkeys(("AS SMALLINT", "AS INT2"), ("declared", "SMALLINT")),
-    **dict.fromkeys(("AS INTEGER", "AS INT", "AS INT4"), ("declared", "INTEGER")),
-    **dict.fromkeys(("AS BIGINT", "AS INT8"), ("declared", "")),
+    **dict.fromkeys(("AS SMALLINT", "AS INT2"), ("declared", SMALLINT)),
+    **dict.fromkeys(("AS INTEGER", "AS INT", "AS INT4"), ("declared", INT4)),
+    **dict.fromkeys(("AS BIGINT", "AS INT8"), ("declared", None)),
 }
 
 

@@ -6,6 +6,7 @@ The grammar is the union of PostgreSQL's and SQLite's. An option is skipped only
 from dataclasses import replace
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.integers import SMALLINT
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
@@ -23,8 +24,8 @@ COLUMN_CONSTRAINT_WORDS = (
 )
 # Maps each serial type to the declared type of its column.
 SERIAL_TYPES = {
-    **dict.fromkeys(("SERIAL", "SERIAL4", "BIGSERIAL", "SERIAL8"), ""),
-    **dict.fromkeys(("SMALLSERIAL", "SERIAL2"), "SMALLINT"),
+    **dict.fromkeys(("SERIAL", "SERIAL4", "BIGSERIAL", "SERIAL8"), None),
+    **dict.fromkeys(("SMALLSERIAL", "SERIAL2"), SMALLINT),
 }
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
 
@@ -308,9 +309,9 @@ class TableElements:
                 name, Type.INTEGER, True, None, location=location, declared=SERIAL_TYPES[word], generation="serial"
             )
         parsed, _ = reader.parse("types")
-        kind, digits, scale, declared = parse_column_type(parsed, location)
+        kind, _, declared = parse_column_type(parsed, location)
         rowid_type = word == "INTEGER" and reader.index == start + 1
-        return ast.ColumnDef(name, kind, False, None, digits, scale, location, declared, rowid_type=rowid_type)
+        return ast.ColumnDef(name, kind, False, None, location, declared, rowid_type=rowid_type)
 
     def _read_column_constraint(self, name: str, columns: Columns) -> bool:
         """Read a constraint that could also be a table constraint, and return whether there was one."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from argosy.sql.base.arrays import element_declared
+from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation

@@ -4,13 +4,14 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from argosy.sql.base.arrays import Array, element_declared, stack
+from argosy.sql.base.arrays import Array, stack
+from argosy.sql.base.datatypes.builtin.arrays import element_declared
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.arrays import elements, shapes, text
-from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.functions.postgres.documents import assign_member
 from argosy.sql.functions.registry import in_postgres
 from argosy.sql.planner.arrays.operands import (

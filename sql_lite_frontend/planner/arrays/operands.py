@@ -3,9 +3,9 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from argosy.sql.base.arrays import element_declared
+from argosy.sql.base.datatypes.builtin.arrays import element_declared
+from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import PgType, named_type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter

@@ -2,12 +2,12 @@
 
 from functools import partial
 
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import OID_TYPES, named_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import OID_TYPES, named_type
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.arrays.elements import equals_any, quantify
-from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.planner.arrays.operands import computed_once, element_of, map_elements, to_function
 from argosy.sql.planner.binding.calls import COMPARISONS
 from argosy.sql.planner.binding.registry import Arguments, form

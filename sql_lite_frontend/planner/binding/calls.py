@@ -6,9 +6,12 @@ from dataclasses import replace
 from difflib import get_close_matches
 from functools import partial
 
+from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
-from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, TEXT_FORM_TYPES, Type, common_type
+from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, common_type
 from argosy.sql.base.values import ilike, like
 from argosy.sql.expression.nodes import Constant, Expression, Operation, evaluate_once
 from argosy.sql.functions import exact, scalar
@@ -205,11 +208,11 @@ def _pair(args: Arguments, site: Site) -> Expression:
     return strict("pair", (value, number), value.type, lambda *both: both)
 
 
-def _common_declared(values: Sequence[Expression]) -> str:
+def _common_declared(values: Sequence[Expression]) -> DataType | None:
     declared = {each.declared for each in values if each.type is not Type.NULL}
-    if declared == {"SMALLINT", "INT4"}:
-        return "INT4"
-    return declared.pop() if len(declared) == 1 else ""
+    if declared == {SMALLINT, INT4}:
+        return INT4
+    return declared.pop() if len(declared) == 1 else None
 
 
 def _mod(args: Arguments, site: Site) -> Expression:

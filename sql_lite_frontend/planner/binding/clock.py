@@ -11,7 +11,8 @@ from functools import partial
 from operator import attrgetter
 from typing import Any
 
-from argosy.sql.base.declared import FRACTION_PLACES_MAX
+from argosy.sql.base.datatypes.builtin.uuid import Uuid
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.temporal import to_timestamptz
 from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
@@ -59,7 +60,7 @@ def bind_clock(args: Arguments, site: Site) -> Expression:
         case ():
             return value
         case (Constant(places, Type.INTEGER),) if name in CLOCK_KEYWORDS and sql_type is not Type.DATE and places >= 0:
-            return fit_declared(value, f"{sql_type}({min(places, FRACTION_PLACES_MAX)})", None)
+            return fit_declared(value, PLAIN_TYPES[sql_type].with_modifiers((places,), site.location), None)
     raise SqlError("42883", f"wrong arguments for {name}", site.location)
 
 
@@ -136,5 +137,5 @@ FUNCTIONS = (
     form(_age, "age"),
     _random((), Type.REAL, sources.random_fraction, "random"),
     _random((Type.INTEGER,), Type.BLOB, sources.random_blob, "randomblob"),
-    _random((), Type.UUID, sources.random_uuid, "gen_random_uuid", "uuidv4", "uuid_generate_v4"),
+    _random((), Uuid.storage, sources.random_uuid, "gen_random_uuid", "uuidv4", "uuid_generate_v4"),
 )

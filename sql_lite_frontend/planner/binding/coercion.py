@@ -7,21 +7,15 @@ from operator import itemgetter
 from typing import Any
 
 from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.declared import make_fit, padded_length
+from argosy.sql.base.datatypes.builtin.enums import enum_of, reference_of
+from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.pg_types import data_type
+from argosy.sql.base.datatypes.registry import CASTS, PLAIN_TYPES, TEXT_FORM_TYPES, can_cast, to_text
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.enums import is_enum, is_reference, type_label, unresolved_error
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import (
-    ARRAY_TYPES,
-    JSON_TYPES,
-    NUMBER_TYPES,
-    TEMPORAL_TYPES,
-    TEXT_FORM_TYPES,
-    Type,
-    TypeInfo,
-    common_type,
-)
-from argosy.sql.base.values import CASTS, can_cast, parse_bytea, to_text
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEMPORAL_TYPES, Type, TypeInfo, common_type
+from argosy.sql.base.values import parse_bytea
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions import exact
@@ -33,7 +27,6 @@ from argosy.sql.planner.binding.site import Site, UntypedParameter
 
 # The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
 _SQLITE_TIME_SOURCES = ("now", "moment")
-INET_ORDER = "inet_order"  # the operation that gives the sort key of an address
 
 
 def bind_parameter(position: int, types: Sequence[TypeInfo]) -> Expression:
@@ -43,9 +36,9 @@ def bind_parameter(position: int, types: Sequence[TypeInfo]) -> Expression:
         assert isinstance(types, list), "inferring a parameter's type needs a list to record it in"
         return UntypedParameter(position, info.type, True, inferred=types)
     parameter = nodes.Parameter(position, info.type, info.nullable, declared=info.declared)
-    if is_reference(info.declared):
-        raise unresolved_error(info.declared)
-    if is_enum(info.declared):  # A prepared statement does not know the present labels.
+    if reference := reference_of(info):
+        raise reference.unresolved()
+    if enum_of(info):  # A prepared statement does not know the present labels.
         return fit_declared(parameter, info.declared, None)
     if info.type is Type.TIMESTAMPTZ:
         return replace(strict(f"to_{info.type}", (parameter,), info.type, CASTS[info.type]), declared=info.declared)
@@ -102,12 +95,12 @@ def explicit_cast(expression: Expression, node: ast.Cast) -> Expression:
     return replace(result, exact=None) if isinstance(result, Operation) else result
 
 
-def fit_declared(expression: Expression, declared: str, column: str | None) -> Expression:
+def fit_declared(expression: Expression, declared: DataType | None, column: str | None) -> Expression:
     """Fit a value to a declared type, in order to store it in `column` or, if that is None, as a cast does."""
-    if not declared or (expression.declared == declared and not is_enum(declared)):
+    if not declared or (expression.declared == declared and not enum_of(expression)):
         return expression
-    name = f"{'to' if column is None else 'fit'}_{type_label(declared)}"
-    fit = elementwise(make_fit(declared, column), expression.type)
+    name = f"{'to' if column is None else 'fit'}_{declared}"
+    fit = data_type(TypeInfo(expression.type, True, declared)).fit(column) or (lambda same: same)
     return replace(strict(name, (expression,), expression.type, fit), declared=declared)
 
 
@@ -201,10 +194,14 @@ def _is_assignable(expression: Expression, sql_type: Type) -> bool:
     if source_type is Type.TEXT:
         is_selected_literal = isinstance(expression, Field) and expression.literal
         is_formatted_time = isinstance(expression, Operation) and expression.name == "strftime"
-        return sql_type in (Type.UUID, *JSON_TYPES, *ARRAY_TYPES) or is_selected_literal or is_formatted_time
+        return bool(sql_type.element) or _accepts_text(sql_type) or is_selected_literal or is_formatted_time
     if sql_type is Type.TIME:
         return source_type in (Type.TIMESTAMP, Type.TIMESTAMPTZ)
-    return sql_type is Type.TEXT and source_type in (Type.UUID, *JSON_TYPES)
+    return sql_type is Type.TEXT and _accepts_text(source_type)
+
+
+def _accepts_text(sql_type: Type) -> bool:
+    return sql_type in PLAIN_TYPES and PLAIN_TYPES[sql_type].accepts == "text"
 
 
 def is_sqlite_time(expression: Expression) -> bool:

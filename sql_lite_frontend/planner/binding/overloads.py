@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEXT_FORM_TYPES, Type
+from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.registry import Overload
 from argosy.sql.planner.binding.coercion import adapt_literal, can_read, cast, is_text_literal
@@ -23,7 +24,7 @@ _CONVERSIONS = {
     Type.ANY: (Type.TEXT, Type.REAL, Type.JSON, Type.JSONB, Type.TIMESTAMP, Type.INTEGER),
 }
 # The types that a text literal or parameter stands for, in order of preference.
-_TEXT_PREFERENCE = (Type.INTERVAL, Type.TIMESTAMP, Type.TIMESTAMPTZ, Type.DATE, Type.TIME, Type.UUID, *JSON_TYPES)
+_TEXT_PREFERENCE = tuple(dict.fromkeys((Type.INTERVAL, Type.TIMESTAMP, Type.TIMESTAMPTZ, *TEXT_FORM_TYPES)))
 _UNREADABLE_COST = 100  # A literal that no overload can read still gets one, whose cast then reports the format.
 
 

@@ -9,8 +9,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from argosy.sql.base.declared import has_own_order
-from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_volatile, walk
 from argosy.sql.functions.accumulators import Collector
@@ -24,14 +24,13 @@ from argosy.sql.functions.postgres.aggregates import (
     join_bytes,
     join_members,
 )
-from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, PERCENTILES, REGRESSIONS
 from argosy.sql.planner.binding.coercion import strict, to_client_type
 from argosy.sql.planner.binding.registry import Arguments
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import bare, coerce, implicit, is_untyped, resolve_unknown, type_of
-from argosy.sql.planner.postgres.ordering import from_sort_order, in_sort_order
+from argosy.sql.planner.postgres.ordering import from_sort_order, has_own_order, in_sort_order
 
 # Registers an aggregate and returns the field of its result. It takes the name, the input and the `TypeInfo` of the
 # result, and optionally `separator` and `accumulator`, as in `plan.Aggregate`.
@@ -77,7 +76,7 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name in ("min", "max", "mode", "percentile_disc"):
         if value.type in JSON_TYPES:
             return None
-        if has_own_order(value.declared):
+        if has_own_order(value):
             return _by_own_order(value, register, name)
         result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
         declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
@@ -108,7 +107,7 @@ def _by_own_order(value: Expression, register: Register, name: str) -> Expressio
     keys = in_sort_order(value)
     if name == "percentile_disc" and isinstance(keys, Operation) and (find := keys.function) is not None:
         keys = replace(keys, function=lambda pair: (find(pair[0]), pair[1]))
-    return from_sort_order(register(name, keys, TypeInfo(keys.type, True)), value.declared)
+    return from_sort_order(register(name, keys, TypeInfo(keys.type, True)), value)
 
 
 def _bind_numeric(value: Expression, register: Register, site: Site) -> Expression | None:

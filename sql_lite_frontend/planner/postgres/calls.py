@@ -3,12 +3,13 @@
 from collections.abc import Sequence
 from functools import lru_cache
 
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import TYPES_BY_NAME
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
-from argosy.sql.functions.postgres.conversions import Mode, find_conversion
+from argosy.sql.functions.postgres.conversions import find_conversion
 from argosy.sql.functions.postgres.overloads import ANY, Candidate, Types, best_overloads
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.binding.registry import Arguments, form

@@ -8,26 +8,20 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.declared import padded_length
-from argosy.sql.base.enums import type_label
+from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
+from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.builtin.times import IntervalType
+from argosy.sql.base.datatypes.definition import Conversion, DataType, Mode
+from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, named_type, pg_type_of
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres import dates
-from argosy.sql.base.postgres.fitting import postgres_fit
-from argosy.sql.base.postgres.numbers import fit_precision, read_numeric
-from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type, pg_type_of
 from argosy.sql.base.system.signatures import REG_TYPES
-from argosy.sql.base.types import TEMPORAL_TYPES, Type, TypeInfo
+from argosy.sql.base.text_formats import dates
+from argosy.sql.base.text_formats.numbers import fit_precision, read_numeric
+from argosy.sql.base.types import TEMPORAL_TYPES, Type, Typed, TypeInfo
 from argosy.sql.base.values import normalize_numeric, too_many_digits
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.environment import Environment
-from argosy.sql.functions.postgres.conversions import (
-    Conversion,
-    Mode,
-    find_conversion,
-    from_string,
-    is_implicit,
-    over_elements,
-)
+from argosy.sql.functions.postgres.conversions import find_conversion, from_string, is_implicit, over_elements
 from argosy.sql.planner.binding.clock import transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, strict, to_client_type, to_result
 from argosy.sql.planner.binding.session import call_system_function
@@ -48,7 +42,7 @@ def type_of(value: Expression) -> PgType:
     return named_type("unknown") if value.type is Type.NULL else pg_type_of(value)
 
 
-def relabel(value: Expression, declared: str) -> Expression:
+def relabel(value: Expression, declared: DataType | None) -> Expression:
     """Return the same value with another declared type. A COALESCE of one argument compiles to that argument."""
     if value.declared == declared:
         return value
@@ -81,7 +75,7 @@ def _convert(value: Expression, conversion: Conversion, target: TypeInfo, site: 
         return relabel(value, target.declared)
     arguments = (site.zone(), value) if conversion.zoned else (value,)
     return _apply(
-        f"to_{type_label(target.declared) or target.type}",
+        f"to_{target.declared or target.type}",
         conversion.function or (lambda same: same),
         arguments,
         target,
@@ -152,7 +146,7 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     if value.type is target.type and value.declared == target.declared:
         return value
     if value.type is Type.UNKNOWN and isinstance(value, Constant):
-        is_qualified = target.declared.startswith("INTERVAL")  # Its fields decide what a bare number means.
+        is_qualified = isinstance(target.declared, IntervalType)  # Its fields decide what a bare number means.
         value = _from_literal(value.value, target if is_qualified else kind.info, site)
     elif (
         mode is Mode.EXPLICIT
@@ -162,7 +156,7 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     ):
         value = _from_literal(value.value, kind.info, site)  # Old dumps write CURRENT_DATE as ('now'::text)::date.
     elif value.type is Type.UNKNOWN:
-        value = _convert(value, from_string(kind), kind.info, site)
+        value = _convert(value, from_string(kind.info), kind.info, site)
     elif (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
         raise _cast_error(pg_type_of(value), kind, mode, site)
     else:
@@ -170,9 +164,9 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
         value = _convert(to_result(value) if reads_spaces else value, conversion, kind.info, site)
     if value.declared == target.declared:
         return value
-    fit = postgres_fit(target.declared, mode is Mode.EXPLICIT)
+    fit = data_type(target).postgres_fit(mode is Mode.EXPLICIT) or (lambda same: same)
     name = f"{'to' if mode is Mode.EXPLICIT else 'fit'}_{target.declared}"
-    return _apply(name, over_elements(fit) if kind.element else fit, (value,), target)
+    return _apply(name, fit, (value,), target)
 
 
 def _cast_error(source: PgType, target: PgType, mode: Mode, site: Site) -> SqlError:
@@ -185,21 +179,21 @@ def _cast_error(source: PgType, target: PgType, mode: Mode, site: Site) -> SqlEr
     return SqlError("42804", message, site.location, "rewrite or cast the expression")
 
 
-def coerce_to_declared(value: Expression, column: Any, mode: Mode, site: Site) -> Expression:
+def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site) -> Expression:
     """Convert a value to a `TypeInfo` or to the type of a column or a CAST, including the precision of a NUMERIC."""
-    target = TypeInfo(column.type, True, column.declared)
+    target = value_type(column)
     if column.type is Type.UNKNOWN:
         return value if is_untyped(value) else coerce(value, TEXT, mode, site)
     is_input = is_literal(value) or value.type in (Type.UNKNOWN, Type.TEXT)
     is_exact = is_input or getattr(value, "precision", None) is not None
     value = coerce(value, target, mode, site)
-    digits: int = getattr(column, "digits", 0)
-    if isinstance(value, Operation) and value.name == _ROUNDED and (digits or mode is Mode.ASSIGNMENT):
+    numeric = precision_of(column)
+    if isinstance(value, Operation) and value.name == _ROUNDED and (numeric or mode is Mode.ASSIGNMENT):
         raise too_many_digits(value.arguments[0].value)
-    if not digits:
+    if numeric is None:
         return value
-    fit = partial(fit_precision, column.digits, column.scale, is_exact=is_exact)
-    name = f"fit_{column.digits}_{column.scale}"
+    fit = partial(fit_precision, numeric.digits, numeric.scale, is_exact=is_exact)
+    name = f"fit_{numeric.digits}_{numeric.scale}"
     return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
 
 

@@ -6,18 +6,19 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base import json_text
-from argosy.sql.base.declared import FRACTION_PLACES_MAX, padded_length
-from argosy.sql.base.enums import is_reference
+from argosy.sql.base.datatypes.builtin.enums import reference_of
+from argosy.sql.base.datatypes.builtin.integers import INT4, OID_ALIASES
+from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import named_type, text_encoder
+from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.text import text_encoder
-from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
 from argosy.sql.functions.library import json_values, text
 from argosy.sql.functions.postgres import documents, strings
-from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_expression
 from argosy.sql.planner.binding.clock import CLOCK_KEYWORDS, bind_clock, transaction_time
@@ -88,7 +89,7 @@ def _count_nulls(args: Arguments, site: Site) -> Expression | None:
         return sum((each is None) is (site.name == "num_nulls") for each in values)
 
     values = tuple(map(resolve_unknown, args))
-    return Operation(site.name, values, Type.INTEGER, False, count, strict=False, declared="INT4") if args else None
+    return Operation(site.name, values, Type.INTEGER, False, count, strict=False, declared=INT4) if args else None
 
 
 def _pg_typeof(args: Arguments, site: Site) -> Expression | None:
@@ -97,7 +98,9 @@ def _pg_typeof(args: Arguments, site: Site) -> Expression | None:
     name = named_oid(type_of(args[0]).oid, type_of(args[0]).sql_name)
     # The argument stays in the expression, where an ungrouped column must be noticed.
     arguments = (Constant(name.name, Type.TEXT), resolve_unknown(args[0]))
-    return Operation(site.name, arguments, Type.INTEGER, False, lambda *_: name, strict=False, declared="REGTYPE")
+    return Operation(
+        site.name, arguments, Type.INTEGER, False, lambda *_: name, strict=False, declared=OID_ALIASES["regtype"]
+    )
 
 
 def _pair(args: Arguments, site: Site) -> Expression:
@@ -125,7 +128,7 @@ def _input_is_valid(args: Arguments, site: Site) -> Expression | None:
     cast = parse_postgres_expression(f"NULL::{args[1].value}")
     if not isinstance(cast, ast.Cast) or not isinstance(cast.argument, ast.Constant):
         raise SqlError("42601", f'invalid type name "{args[1].value[:80]}"', site.location)
-    if is_reference(cast.declared):
+    if reference_of(cast):
         raise SqlError("0A000", "pg_input_is_valid supports only built-in types", site.location)
     field = Field("text", Type.UNKNOWN, False)
     read = compile_projection((coerce_to_declared(field, cast, Mode.ASSIGNMENT, Site(site.name)),), (field,))
@@ -191,11 +194,11 @@ def _now(args: Arguments, site: Site) -> Expression | None:
 
 
 def _clock_keyword(args: Arguments, site: Site) -> Expression | None:
-    kind, declared = CLOCK_KEYWORDS[site.name], ""
+    kind, declared = CLOCK_KEYWORDS[site.name], None
     if args:
         if kind is Type.DATE or not isinstance(args[0], Constant) or args[0].type is not Type.INTEGER:
             return None
-        declared = f"{kind}({max(0, min(args[0].value, FRACTION_PLACES_MAX))})"
+        declared = PLAIN_TYPES[kind].with_modifiers((max(0, args[0].value),), site.location)
     return coerce(transaction_time(site.environment), TypeInfo(kind, True, declared), Mode.EXPLICIT, site)
 
 

@@ -8,14 +8,15 @@ from functools import partial
 from itertools import compress
 from typing import Any
 
-from argosy.sql.base.declared import has_own_order, padded_length
+from argosy.sql.base.datatypes.builtin.text import padded_length
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, named_type
+from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import OID_TYPES, PgType, named_type
 from argosy.sql.base.types import NUMBER_TYPES, Type
-from argosy.sql.base.values import CASTS, ilike, like
+from argosy.sql.base.values import ilike, like
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
-from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.planner.binding.calls import COMPARISONS, membership
 from argosy.sql.planner.binding.coercion import strict, to_client_type, to_result
 from argosy.sql.planner.binding.registry import Arguments, form
@@ -23,7 +24,7 @@ from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.calls import bind_overloaded, bind_postgres_call, undefined_call
 from argosy.sql.planner.postgres.casts import BOOLEAN, bare, coerce, common_type, implicit, is_untyped, type_of, unify
 from argosy.sql.planner.postgres.casts import resolve_unknown as typed
-from argosy.sql.planner.postgres.ordering import from_sort_order, in_sort_order
+from argosy.sql.planner.postgres.ordering import from_sort_order, has_own_order, in_sort_order
 
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))
 _ZONE_MARGIN = timedelta(days=1)  # No time zone is further from UTC.
@@ -52,7 +53,7 @@ def _comparison_type(left: Expression, right: Expression, site: Site) -> PgType 
     if {left.type, right.type} == {Type.TIME, Type.INTERVAL}:
         return named_type("interval")
     with suppress(SqlError):
-        if left.type not in (Type.JSON, Type.JSON_ARRAY):
+        if left.type not in (Type.JSON, Type.JSON.array):
             return None if len(kinds) == 1 else common_type((left, right), site)
     raise undefined_call((left, right), site if site.name in COMPARISONS else replace(site, name="="))
 
@@ -62,7 +63,7 @@ def comparable(left: Expression, right: Expression, site: Site) -> tuple[Express
     left, right = (each if is_untyped(each) else to_client_type(each) for each in (left, right))
     left, right = _beside(left, right, site), _beside(right, left, site)
     kind = _comparison_type(left, right, site)
-    if has_own_order(left.declared) and site.name in ("<", "<=", ">", ">="):
+    if has_own_order(left) and site.name in ("<", "<=", ">", ">="):
         return in_sort_order(left), in_sort_order(right)
     return (bare(left), bare(right)) if kind is None else (implicit(left, kind, site), implicit(right, kind, site))
 
@@ -193,9 +194,9 @@ def _extreme(args: Arguments, site: Site) -> Expression | None:
         return None
     values, result = unify(args, replace(site, name=site.name.upper()))
     comparable(values[0], values[0], site)
-    if has_own_order(result.declared):
+    if has_own_order(result):
         keys = tuple(map(in_sort_order, values))
-        return from_sort_order(bind_postgres_call(site.name, keys, site), result.declared)
+        return from_sort_order(bind_postgres_call(site.name, keys, site), result)
     if result.type is Type.JSONB:
         raise SqlError("0A000", f"{site.name} of jsonb is not supported", site.location, "use CASE")
     compute, nullable = partial(_choose, min if site.name == "least" else max), all(each.nullable for each in values)

@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from functools import partial
 
+from argosy.sql.base.datatypes.builtin.enums import reference_of
+from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.enums import is_reference
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions import builtin
@@ -20,7 +21,6 @@ from argosy.sql.functions.postgres import (
     templates,
     times,
 )
-from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.parser import ast
 from argosy.sql.planner.arrays import aggregate as array_aggregate
 from argosy.sql.planner.arrays import calls as array_calls
@@ -69,8 +69,8 @@ class PostgresRules(DialectRules):
         return calls.bind_postgres_call(node.name, args, binder.site(node.name, node.location))
 
     def bind_cast(self, node: ast.Cast, binder: Binder) -> Expression:
-        if is_reference(node.declared):
-            node = enums.resolve_from_columns(node, binder.scope.fields)
+        if reference := reference_of(node):
+            node = enums.resolve_from_columns(node, reference, binder.scope.fields)
         return coerce_to_declared(binder.bind(node.argument), node, Mode.EXPLICIT, binder.site("CAST", node.location))
 
     def bind_aggregate(self, node: ast.Call, binder: AggregateBinder) -> Expression | None:

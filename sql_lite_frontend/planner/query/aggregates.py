@@ -56,7 +56,7 @@ class AggregateBinder:
                 node.location,
                 "cast the argument to a type that the function accepts",
             )
-        declared = argument.declared if node.name in ("min", "max") else ""
+        declared = argument.declared if node.name in ("min", "max") else None
         separator = None
         if node.name in STRING_AGGREGATES:
             argument, separator = self._with_separator(cast(argument, Type.TEXT, node.location), rest, node.location)

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
+from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.expression.nodes import Constant, Expression, Field
@@ -30,8 +31,8 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
     position = context.new_parameter(Field("", Type.NULL, False), query.name).position
     rules, site = rules_of(query.dialect), context.site("UNION", query.location)
 
-    def column_types(root: Any) -> list[tuple[Type, str]]:
-        return [(each.type, each.declared if rules.keeps_declared_types else "") for each in root.fields]
+    def column_types(root: Any) -> list[tuple[Type, DataType | None]]:
+        return [(each.type, each.declared if rules.keeps_declared_types else None) for each in root.fields]
 
     types, init_plan_count = column_types(anchor.root), len(context.init_plans)
     for _ in range(TYPE_ROUNDS_MAX):

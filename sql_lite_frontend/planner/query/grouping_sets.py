@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
@@ -33,7 +34,7 @@ class GroupingSets:
             raise SqlError("54000", "GROUPING must have fewer than 32 arguments", node.location)
         if not all(each in self._keys for each in arguments):
             raise SqlError("42803", "the arguments of GROUPING must be keys of GROUP BY", node.location)
-        return self.calls.setdefault(arguments, Field("grouping", Type.INTEGER, False, declared="INT4"))
+        return self.calls.setdefault(arguments, Field("grouping", Type.INTEGER, False, declared=INT4))
 
     def expand(self, full: plan.GroupBy, sets: Sequence[Sequence[Expression]]) -> plan.Node:
         """Return the rows of all sets, with the fields of `full` and then those of the GROUPING calls."""

@@ -127,7 +127,7 @@ def _set_operation_node(operator: str, all_rows: bool, left: Any, right: Any) ->
             table="",
             position=-1,
             literal=left_field.literal and right_field.literal,
-            declared=left_field.declared if left_field.declared == right_field.declared else "",
+            declared=left_field.declared if left_field.declared == right_field.declared else None,
         )
         for left_field, right_field in zip(left.fields, right.fields, strict=True)
     )

@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import count
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
@@ -181,7 +182,7 @@ class WindowPlanner:
         if name in RANK_TYPES:
             return plan.WindowCall(name, (), frame), Field(name, RANK_TYPES[name], False)
         if (position := int(name != "ntile")) < len(values):
-            values[position] = rules.assign(values[position], TypeInfo(Type.INTEGER, True, "INT4"), site)
+            values[position] = rules.assign(values[position], TypeInfo(Type.INTEGER, True, INT4), site)
         if name == "ntile":
             arguments = [self._integer(values[0], name, call.location)]
         elif name in ("lag", "lead"):
@@ -198,7 +199,7 @@ class WindowPlanner:
             name,
             typed.type,
             True,
-            declared="INT4" if rules.keeps_declared_types and name == "ntile" else typed.declared,
+            declared=INT4 if rules.keeps_declared_types and name == "ntile" else typed.declared,
         )
 
     def _bind_aggregate(self, call: ast.Call, frame: plan.Frame) -> tuple[dict[plan.WindowCall, Field], Expression]:

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
+from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import PgType, named_type
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.functions.arrays import sets, text
@@ -93,7 +93,9 @@ def _series(args: Arguments, site: Site) -> SetCall:
     """Bind `generate_series`. Dates become timestamptz, unless the other bound is a timestamp."""
     order = -1 if any(each.type is Type.TIMESTAMP for each in args) else 1
     args, kinds = convert_to_signature(args, _NUMBER_SERIES + _TIME_SERIES[::order], site)
-    start, stop, step = (*args, implicit(Constant(1, Type.INTEGER, "INT4"), kinds[0], site)) if len(args) == 2 else args
+    start, stop, step = (
+        (*args, implicit(Constant(1, Type.INTEGER, INT4.declared), kinds[0], site)) if len(args) == 2 else args
+    )
     value, increment = result_field("", kinds[0]), result_field("", kinds[-1])
     if value.type is Type.INTEGER:
         return SetCall(site.name, (start, stop, step), (value,), sets.integers)

@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from argosy.sql.base.declared import RECORD
+from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.builtin.text import Record
+from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, text_decoder, text_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.text import text_decoder, text_encoder
-from argosy.sql.base.postgres.types import TYPES_BY_NAME, pg_type_of
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.arrays.sets import json_records
@@ -40,19 +40,19 @@ def as_record(fields: Sequence[Field]) -> Expression:
         parts = ["" if each is None else _quote(writer(each)) for writer, each in zip(writers, values, strict=True)]
         return f"({','.join(parts)})" if any(parts) else None
 
-    declared = RECORD + " ".join(f"{each.name}:{pg_type_of(each).name}" for each in fields)
+    declared = Record(tuple((each.name, pg_type_of(each).name) for each in fields))
     return Operation("record", tuple(fields), Type.TEXT, True, write, strict=False, declared=declared)
 
 
 def _field(args: Arguments, site: Site) -> Expression:
     record, name = args
     assert isinstance(name, Constant), "the parser gives the name as a constant"
-    if not record.declared.startswith(RECORD):
+    if not isinstance(record.declared, Record):
         message = (
             f"column notation .{name.value} applied to type {type_of(record).sql_name}, which is not a composite type"
         )
         raise SqlError("42809", message, site.location)
-    columns = dict(each.split(":") for each in record.declared.split()[1:])
+    columns = dict(record.declared.columns)
     if name.value not in columns:
         raise SqlError("42703", f'could not identify column "{name.value}" in record data type', site.location)
     position, result = list(columns).index(name.value), TYPES_BY_NAME[columns[name.value]].info
@@ -81,7 +81,7 @@ def bind_json_records(args: Arguments, columns: Sequence[ast.Cast], site: Site) 
     types = {each.argument.value: each for each in columns}
     if len(types) < len(columns):
         raise SqlError("42701", "a column name is specified more than once", site.location)
-    fields = tuple(Field(name, each.type, True, declared=each.declared) for name, each in types.items())
+    fields = tuple(Field(name, each.type, True, declared=value_type(each).declared) for name, each in types.items())
     return SetCall(site.name, (document, site.zone()), fields, partial(json_records, site.name, types), strict=False)
 
 

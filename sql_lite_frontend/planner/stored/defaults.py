@@ -66,7 +66,7 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
 
 
 def _bind_stored(column: Column, text: str, binder: Binder) -> Expression:
-    value = binder.bind(resolve_default(parse_stored_expression(text), column.declared))
+    value = binder.bind(resolve_default(parse_stored_expression(text), column))
     return rules_of(stored_dialect(text)).to_default(column, value, binder.site("DEFAULT", -1))
 
 

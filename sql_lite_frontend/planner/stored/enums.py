@@ -1,20 +1,19 @@
-"""The resolution of references to enum types (sql_lite_frontend/base/enums.py) in ASTs and in parameter types."""
+"""The resolution of references to enum types (sql_lite_frontend/base/datatypes/builtin/enums.py)."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from argosy.sql.base.enums import DeclaredEnum, EnumType, is_enum, is_reference, parse_enum
+from argosy.sql.base.datatypes.builtin.enums import Enumeration, EnumType, enum_of, reference_of
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.types import Typed, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.planner.stored.views import find_nodes, rewrite
 
 
-def find_enum(declared: str, enums: Iterable[EnumType]) -> EnumType:
+def find_enum(wanted: Enumeration, enums: Iterable[EnumType]) -> EnumType:
     """Return the type that a reference stands for. Raises 42704."""
-    wanted = parse_enum(declared)
     for each in enums:
         if each.id == wanted.id or (not wanted.id and each.name == wanted.name):
             return each
@@ -22,15 +21,10 @@ def find_enum(declared: str, enums: Iterable[EnumType]) -> EnumType:
     raise SqlError("42704", f"type {subject} does not exist", wanted.location)
 
 
-def references_in(node: Any) -> list[str]:
+def references_in(node: Any) -> list[Enumeration]:
     """Return the references in the casts and the column definitions of an AST."""
     typed: tuple[ast.Cast | ast.ColumnDef, ...] = (*find_nodes(node, ast.Cast), *find_nodes(node, ast.ColumnDef))
-    return [each.declared for each in typed if is_reference(each.declared)]
-
-
-def named_enums(node: Any) -> list[DeclaredEnum]:
-    """Return the names and the locations of the enum types in an AST."""
-    return list(map(parse_enum, references_in(node)))
+    return list(filter(None, map(reference_of, typed)))
 
 
 def resolve_enums(statement: Any, enums: Sequence[EnumType]) -> Any:
@@ -44,9 +38,8 @@ def resolve_enums(statement: Any, enums: Sequence[EnumType]) -> Any:
             return node
         if not isinstance(node, ast.Cast | ast.ColumnDef):
             return None
-        typed = (
-            replace(node, declared=find_enum(node.declared, enums).declared) if is_reference(node.declared) else node
-        )
+        reference = reference_of(node)
+        typed = replace(node, declared=find_enum(reference, enums).declared) if reference else node
         return typed if isinstance(typed, ast.ColumnDef) else replace(typed, argument=rewrite(typed.argument, resolve))
 
     for each in references_in(statement):
@@ -57,20 +50,18 @@ def resolve_enums(statement: Any, enums: Sequence[EnumType]) -> Any:
 def resolve_parameters(types: Sequence[TypeInfo], enums: Sequence[EnumType]) -> tuple[TypeInfo, ...]:
     """Return the types of parameters with the present definitions of their enum types. Raises 42704."""
     return tuple(
-        each._replace(declared=find_enum(each.declared, enums).declared) if is_enum(each.declared) else each
-        for each in types
+        each._replace(declared=find_enum(enum, enums).declared) if (enum := enum_of(each)) else each for each in types
     )
 
 
-def resolve_default(default: Any, declared: str) -> Any:
+def resolve_default(default: Any, column: Typed) -> Any:
     """Return the AST of a default with its casts to the column's own type resolved, if that is an enum type."""
-    if not is_enum(declared):
+    if (enum := enum_of(column)) is None:
         return default
 
     def resolve(node: Any) -> Any:
-        if not isinstance(node, ast.Cast) or not is_reference(node.declared):
+        if not isinstance(node, ast.Cast) or (wanted := reference_of(node)) is None or wanted.name != enum.name:
             return None
-        is_own = parse_enum(node.declared).name == parse_enum(declared).name
-        return replace(node, declared=declared, argument=rewrite(node.argument, resolve)) if is_own else None
+        return replace(node, declared=enum, argument=rewrite(node.argument, resolve))
 
     return rewrite(default, resolve)

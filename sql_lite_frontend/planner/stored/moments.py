@@ -18,7 +18,7 @@ def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
     literals = {literal for each in nodes.walk(bound) if (literal := _zoned_literal(each))} if source else None
     if not source or not literals:
         return text
-    from argosy.sql.base.postgres.dates import read_timestamptz, write_timestamptz
+    from argosy.sql.base.text_formats.dates import read_timestamptz, write_timestamptz
     from argosy.sql.parser.postgres.schema.tokens import tokens_of
 
     for start, end, word, _ in reversed(tokens_of(source)):

@@ -1,6 +1,6 @@
 """A sequence as a table with one row, which PostgreSQL's dialect can read."""
 
-from argosy.sql.base.declared import NAME_BYTES_MAX
+from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX
 from argosy.sql.base.lexical import quote_identifier, quote_text
 from argosy.sql.base.types import Type
 from argosy.sql.parser.stored import embed_postgres

@@ -2,12 +2,13 @@
 
 from functools import partial
 
+from argosy.sql.base.datatypes.builtin.text import BYTE, NAME
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.limits import NAME_BYTES_MAX
-from argosy.sql.base.postgres.types import named_type
 from argosy.sql.base.system.signatures import SYSTEM_SIGNATURES
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
-from argosy.sql.functions.postgres.conversions import Mode
 from argosy.sql.functions.registry import Function, in_postgres
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.session import bind_session_function, call_system_function
@@ -39,10 +40,10 @@ def _sequence_function(args: Arguments, site: Site) -> Expression | None:
 
 def _name_character(args: Arguments, site: Site) -> Expression | None:
     """Bind a subscript of a `name`, which PostgreSQL treats as an array of "char" that starts at 0."""
-    if len(args) != 2 or args[0].type is not Type.TEXT or args[0].declared != "NAME":
+    if len(args) != 2 or args[0].type is not Type.TEXT or args[0].declared is not NAME:
         return None
     position = coerce(args[1], named_type("int4").info, Mode.ASSIGNMENT, site)
-    return Operation("name_character", (args[0], position), Type.TEXT, True, _character_at, declared='"char"')
+    return Operation("name_character", (args[0], position), Type.TEXT, True, _character_at, declared=BYTE)
 
 
 def _character_at(name: str, position: int) -> str | None:

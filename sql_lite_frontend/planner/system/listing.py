@@ -6,9 +6,11 @@ Only the overloads with a fixed signature are listed. Aggregates and polymorphic
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from argosy.sql.base.datatypes.builtin.text import STRINGS
+from argosy.sql.base.datatypes.definition import Mode
+from argosy.sql.base.datatypes.pg_types import PG_TYPES
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.postgres.types import PG_TYPES
-from argosy.sql.functions.postgres.conversions import STRINGS, Mode, find_conversion
+from argosy.sql.functions.postgres.conversions import find_conversion
 from argosy.sql.planner.binding.rules import rules_of
 
 _SYMBOLS = {"neg": "-", "like": "~~", "ilike": "~~*"}

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.names import KEYWORDS
 from argosy.sql.planner.binding.registry import Arguments

@@ -1,6 +1,7 @@
 """Planning of a system table in FROM."""
 
-from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.datatypes.builtin.integers import OID
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Field
@@ -21,5 +22,5 @@ def system_scan(item: ast.SystemTable, context: PlanContext, nullable: bool) -> 
         kind, _, declared = system_type(each.type_name)
         fields.append(Field(each.name, kind, nullable or not each.not_null, item.alias, position, declared=declared))
     if not relation.is_view:
-        fields.append(ImplicitField("tableoid", Type.INTEGER, nullable, item.alias, len(fields), declared="OID"))
+        fields.append(ImplicitField("tableoid", Type.INTEGER, nullable, item.alias, len(fields), declared=OID))
     return SystemScan(item.schema, item.name, tuple(fields), context.environment(session=True))

@@ -8,8 +8,8 @@ from functools import partial
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.pg_types import named_type, pg_type_of
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import named_type, pg_type_of
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from argosy.sql.base.postgres.types import named_type
+from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.postgres.statements import TEXT

@@ -6,9 +6,9 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import pg_type_of
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows

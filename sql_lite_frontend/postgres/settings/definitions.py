@@ -6,10 +6,10 @@ from datetime import UTC, timedelta, timezone, tzinfo
 from functools import lru_cache, partial
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.dates import find_zone
-from argosy.sql.base.postgres.encodings import find_encoding
 from argosy.sql.base.settings import BOOLEANS, SETTINGS, checked_value
 from argosy.sql.base.system.backend import SERVER_VERSION
+from argosy.sql.base.text_formats.dates import find_zone
+from argosy.sql.base.text_formats.encodings import find_encoding
 
 CONNECTIONS_MAX = 500  # per gateway, counting the clients that have logged in
 VALUE_CHARS_MAX = 16_384

@@ -6,9 +6,10 @@ from math import isfinite
 from typing import NamedTuple
 
 from argosy.sql.base.arrays import format_array
+from argosy.sql.base.datatypes.definition import Writer
+from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.interval import Interval, truncating_divmod
-from argosy.sql.base.postgres.numbers import write_double
-from argosy.sql.base.postgres.text import Encoder, text_encoder
+from argosy.sql.base.text_formats.numbers import write_double
 from argosy.sql.base.types import Type, TypeInfo
 
 _ESCAPED_BYTES = [chr(each) if 32 <= each < 127 else f"\\{each:03o}" for each in range(256)]
@@ -24,10 +25,10 @@ class TextStyle(NamedTuple):
     bytea_output: str
     client_encoding: str
 
-    def encoder(self, info: TypeInfo) -> Encoder:
+    def encoder(self, info: TypeInfo) -> Writer:
         """Return the function that writes a non-NULL value."""
         kind = info.type.element or info.type
-        write: Encoder
+        write: Writer
         if kind is Type.INTERVAL and self.interval_style == "iso_8601":
             write = _write_iso_interval
         elif kind is Type.REAL and self.extra_float_digits <= 0:

@@ -18,7 +18,7 @@ from rich.table import Table
 from rich.text import Text
 
 from argosy.node.base.terminal import escape_control_chars
-from argosy.sql.base.values import to_text
+from argosy.sql.base.datatypes.registry import to_text
 
 TABLE_ROWS = 500  # The rows per table. A longer result is printed as several tables.
 CELL_CHARS_MAX = 1_000  # The table format cuts longer values. The other formats do not.

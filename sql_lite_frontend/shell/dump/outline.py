@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.enums import EnumType
+from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.shell.dump.statements import loadable_table, require_loadable

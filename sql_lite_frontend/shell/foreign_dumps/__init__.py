@@ -1,6 +1,6 @@
 """The parts of PostgreSQL's and SQLite's dumps that are not run as they are written. This applies only to scripts.
 
-adapter.py   `DumpAdapter`, which follows one script: its encoding, its origin, and what to run for each statement
-skipped.py   the statements that are skipped with a notice
-types.py     enum types and domains, which are replaced by their definitions
+adapter.py            `DumpAdapter`, which follows a script's encoding and origin, and adapts each statement
+skipped.py            the statements that are skipped with a notice
+enums_and_domains.py  enum types and domains, which are replaced by their definitions
 """

@@ -7,8 +7,8 @@ from dataclasses import replace
 from argosy.sql.base.errors import SqlError
 from argosy.sql.copying.options import codec_name
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
+from argosy.sql.shell.foreign_dumps.enums_and_domains import ScriptTypes
 from argosy.sql.shell.foreign_dumps.skipped import DATABASES, skip_notice
-from argosy.sql.shell.foreign_dumps.types import ScriptTypes
 
 SQLITE_DUMP_START = ["PRAGMA foreign_keys=OFF", "BEGIN TRANSACTION"]
 _RESTRICT = re.compile(r"\\(un)?restrict\s+(\w+)\Z")

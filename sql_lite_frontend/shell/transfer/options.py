@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import CASTS
 from argosy.sql.shell.console.arguments import parse_name, parse_names, split_word
 from argosy.sql.shell.console.errors import ShellError
 

@@ -2,7 +2,7 @@
 
 statement.py    the choice of the function for each action
 columns.py      the actions on columns
-types.py        changing the type of a column
+column_type.py  changing the type of a column
 constraints.py  the actions on constraints, and the scans that validate them
 renaming.py     RENAME, which follows a name into checks, indexes, foreign keys and views
 rewrite.py      copying all rows to new storage

@@ -7,8 +7,8 @@ from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.statements.alter import columns, constraints, renaming
+from argosy.sql.statements.alter.column_type import set_type
 from argosy.sql.statements.alter.shape import has_column
-from argosy.sql.statements.alter.types import set_type
 from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table, all_tables

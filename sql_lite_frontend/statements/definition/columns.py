@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.declared import RECORD
-from argosy.sql.base.enums import is_enum
+from argosy.sql.base.datatypes.builtin.enums import enum_of
+from argosy.sql.base.datatypes.builtin.text import Record
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import require_sequence
@@ -36,14 +36,12 @@ ROW_ID_COLUMN = Column("row id", Type.INTEGER, True, hidden=True)
 
 def build_column(table: Table, definition: ast.ColumnDef, state: TransactionState, rng: Rng) -> Coro[Column]:
     """Return a new column for `table`, and create the sequence that it owns, if any."""
-    if definition.declared.startswith(RECORD):
+    if isinstance(definition.declared, Record):
         raise SqlError("42P16", f'column "{definition.name}" has pseudo-type record', definition.location)
     column = Column(
         definition.name,
         definition.type,
         definition.not_null,
-        digits=definition.digits,
-        scale=definition.scale,
         declared=definition.declared,
         generated=definition.generated_text,
     )
@@ -69,7 +67,7 @@ def with_default(column: Column, default: Any, text: str, state: TransactionStat
         value, is_constant = _bind_default(column, parse_stored_expression(text), text, location)
     if is_constant:
         constant = encode_constant(column.type, compile_scalar(value)(()))
-        source = text if constant and postgres_source(text) and not is_enum(column.declared) else ""
+        source = text if constant and postgres_source(text) and not enum_of(column) else ""
         return replace(column, default=constant, default_text="", default_source=source)
     return replace(column, default=b"", default_text=text, default_source="")
 
@@ -80,7 +78,7 @@ def _bind_default(column: Column, default: Any, text: str, location: int) -> tup
     binder = ClauseBinder(context, Scope()).binder
     rules = rules_of(stored_dialect(text))
     column = replace(column, not_null=False) if rules.allows_null_default else column
-    value = binder.bind(resolve_default(default, column.declared))
+    value = binder.bind(resolve_default(default, column))
     value = rules.to_default(column, value, binder.site("DEFAULT", location))
     return value, not context.extra_params
 

@@ -9,9 +9,8 @@ from itertools import count
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.declared import SEQUENCE_TYPES
+from argosy.sql.base.datatypes.builtin.integers import sequence_limits, sequence_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
@@ -27,8 +26,6 @@ from argosy.sql.storage.catalog_writes import (
     put_table,
 )
 from argosy.sql.storage.key_encoding import new_counter_id, sequence_counter_key, sequence_key
-
-TYPE_RANGES = {"SMALLINT": (-(2**15), 2**15 - 1), "INTEGER": (-(2**31), 2**31 - 1), "": (INTEGER_MIN, INTEGER_MAX)}
 
 
 def create_sequence(statement: ast.CreateSequence, state: TransactionState, rng: Rng) -> Coro[None]:
@@ -49,7 +46,7 @@ def create_owned_sequence(
     table: Table, column: Column, options: ast.SequenceOptions, state: TransactionState, rng: Rng
 ) -> Coro[str]:
     """Create the sequence of a column, and return its name. The caller stores that name in the column."""
-    settings = {"declared": SEQUENCE_TYPES.get(column.declared, ""), **dict(options)}
+    settings = {"declared": sequence_type(column), **dict(options)}
     name, numbers = settings.get("name", ""), count()
     while not name:
         name = replace(table, columns=(column,)).constraint_name((0,), "seq", next(numbers))
@@ -74,8 +71,8 @@ def _require_unused(name: str, state: TransactionState) -> Coro[None]:
 def _with_options(sequence: Sequence, options: dict[str, Any]) -> Sequence:
     """Apply the numeric options, where None selects the default. Raises 22023 if they contradict each other."""
     values = {name: options.get(name, getattr(sequence, name)) for name in ("increment", "cycle", "cache", "declared")}
-    (low, high), ascending = TYPE_RANGES[values["declared"]], values["increment"] > 0
-    old_low, old_high = TYPE_RANGES[sequence.declared]
+    (low, high), ascending = sequence_limits(values["declared"]), values["increment"] > 0
+    old_low, old_high = sequence_limits(sequence.declared)
     # A bound that was the limit of the old type becomes that of the new one.
     minimum = options.get("minimum", low if sequence.minimum == old_low else sequence.minimum)
     maximum = options.get("maximum", high if sequence.maximum == old_high else sequence.maximum)

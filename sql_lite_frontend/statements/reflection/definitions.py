@@ -4,8 +4,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from itertools import takewhile
 
-from argosy.sql.base.declared import POSTGRES_SPELLINGS
-from argosy.sql.base.enums import ENUM_SPELLING, EnumType
+from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, EnumType
+from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES, SMALLINT, sequence_limits
+from argosy.sql.base.datatypes.registry import postgres_spelling
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.types import Type
 from argosy.sql.planner.columns import column_default
@@ -117,8 +118,8 @@ def foreign_key_text(table: Table, key: ForeignKey) -> str:
 
 def _column_definition(table: Table, column: Column, catalog: Catalog, script: bool) -> str:
     name, kind = quote_identifier(column.name), format_type(column)
-    if column.declared in POSTGRES_SPELLINGS:
-        kind = kind.replace(column.declared, POSTGRES_SPELLINGS[column.declared])
+    if spelling := postgres_spelling(column.declared):
+        kind = kind.replace(str(column.declared), spelling)
     if is_serial(table, column, catalog):
         return f"{name} {'SMALLSERIAL' if column.declared else 'SERIAL'}"
     is_key = column.type is Type.INTEGER and table.primary_key == (table.columns.index(column),)
@@ -174,7 +175,7 @@ def is_serial(table: Table, column: Column, catalog: Catalog) -> bool:
         catalog.sequences[column.sequence],
         replace(table, columns=(column,)).constraint_name((0,), "seq", 0),
     )
-    usual = ("", "") if not column.declared else ("SMALLINT", "AS SMALLINT")
+    usual = (None, "") if not column.declared else (SMALLINT, "AS SMALLINT")
     return column.type is Type.INTEGER and (column.declared, _options(sequence)) == usual and sequence.name == name
 
 
@@ -205,12 +206,12 @@ def sequence_statements(sequence: Sequence) -> list[str]:
 
 def _options(sequence: Sequence) -> str:
     """Return the options in which a sequence differs from a new one."""
-    highest = {"SMALLINT": 2**15 - 1, "INTEGER": 2**31 - 1}.get(sequence.declared, 2**63 - 1)
+    highest = sequence_limits(sequence.declared)[1]
     low, high, start = (
         (1, highest, sequence.minimum) if sequence.increment > 0 else (-highest - 1, -1, sequence.maximum)
     )
     options = (
-        ("AS", sequence.declared, ""),
+        ("AS", SEQUENCE_TYPES[sequence.declared], ""),
         ("INCREMENT BY", sequence.increment, 1),
         ("MINVALUE", sequence.minimum, low),
         ("MAXVALUE", sequence.maximum, high),

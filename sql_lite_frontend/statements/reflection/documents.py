@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
 from argosy.sql.statements.reflection.definitions import default_text
 from argosy.sql.statements.reflection.objects import Catalog
 from argosy.sql.statements.sql_text import format_type
@@ -59,7 +60,7 @@ def _sequence(sequence: Sequence, catalog: Catalog) -> Document:
     tables = (each for each in catalog.tables.values() if each.id == sequence.owner_id)
     owners = [[table.name, each.name] for table in tables for each in table.columns if each.sequence == sequence.name]
     return {
-        "type": sequence.declared or "BIGINT",
+        "type": SEQUENCE_TYPES[sequence.declared] or "BIGINT",
         "start": sequence.start,
         "increment": sequence.increment,
         "minimum": sequence.minimum,

@@ -10,7 +10,7 @@ from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.enums import is_enum
+from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.types import Type, TypeInfo
@@ -86,9 +86,9 @@ def result_columns(
         if name in names[:position]:
             raise SqlError("42701", f"column {name} appears more than once", location, "give one of them an alias")
     # The type of an expression has no precision. In PostgreSQL's dialect, a plain column keeps that of its table.
-    precisions = numeric_precisions(query.root) if context.rules.keeps_declared_types else [(0, 0)] * len(names)
+    precisions = numeric_precisions(query.root) if context.rules.keeps_declared_types else [None] * len(names)
     return tuple(
-        Column(name, Type.TEXT if each.type is Type.NULL else each.type, False, b"", *precision, declared=each.declared)
+        Column(name, Type.TEXT if each.type is Type.NULL else each.type, False, declared=precision or each.declared)
         for name, each, precision in zip(names, outputs, precisions, strict=True)
     )
 
@@ -195,7 +195,7 @@ def bind_query(
 ) -> Coro[tuple[QueryPlan, Meaning]]:
     """Return the plan of a query before it is optimized, and its meaning."""
     query = expand_views(query, (yield from load_views(query, context.schema, context.transaction)))
-    if references_in(query) or any(is_enum(each.declared) for each in param_types):
+    if references_in(query) or any(enum_of(each) for each in param_types):
         enums = yield from context.schema.enums(context.transaction)
         query, param_types = resolve_enums(query, enums), resolve_parameters(param_types, enums)
     planning = PlanContext(

@@ -5,15 +5,15 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.declared import NAME_BYTES_MAX
+from argosy.sql.base.datatypes.builtin.enums import Enumeration, EnumType
+from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX
+from argosy.sql.base.datatypes.pg_types import is_builtin_type
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.enums import EnumType, enum_reference
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import is_builtin_type
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
-from argosy.sql.parser.schema.types import AddLabel, AlterEnum, CreateEnum, DropEnum, RenameLabel
+from argosy.sql.parser.schema.enums_and_extensions import AddLabel, AlterEnum, CreateEnum, DropEnum, RenameLabel
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.enums import find_enum
 from argosy.sql.statements.alter.columns import drop_column
@@ -24,7 +24,7 @@ from argosy.sql.statements.schema.views import drop_view
 from argosy.sql.statements.types.uses import has_type, mentions_label, updated_table, updated_view, uses_type
 from argosy.sql.storage.catalog import Column, Table, View, all_tables, all_views
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
-from argosy.sql.storage.descriptor_encoding import encode_descriptor
+from argosy.sql.storage.descriptor_encoding import encode_descriptor, spell_declared
 from argosy.sql.storage.key_encoding import enum_key
 from argosy.sql.storage.row_decoder import encode_constant
 
@@ -54,7 +54,7 @@ def _put(context: SchemaContext, enum: EnumType) -> None:
         if len(each.encode()) > NAME_BYTES_MAX:
             hint = f"a label can have at most {NAME_BYTES_MAX} bytes"
             raise SqlError("42602", f'invalid enum label "{each[:80]}"', hint=hint)
-    if len(enum.declared.encode()) > DEFINITION_BYTES_MAX:
+    if len(spell_declared(enum.declared).encode()) > DEFINITION_BYTES_MAX:
         message = f"the labels of an enum type can take at most {DEFINITION_BYTES_MAX} bytes"
         raise SqlError("54000", message, hint="keep them in a table, and reference that with a foreign key")
     if len(enum.comment.encode()) > COMMENT_BYTES_MAX:
@@ -64,7 +64,7 @@ def _put(context: SchemaContext, enum: EnumType) -> None:
 
 
 def _find(context: SchemaContext, name: str) -> Coro[EnumType]:
-    return find_enum(enum_reference(name), (yield from context.schema.enums(context.transaction)))
+    return find_enum(Enumeration(0, name), (yield from context.schema.enums(context.transaction)))
 
 
 def _users(context: SchemaContext, enum: EnumType) -> Coro[tuple[list[Table], list[View]]]:

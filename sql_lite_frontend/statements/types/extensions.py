@@ -2,7 +2,7 @@
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.parser.schema.types import CreateExtension, DropExtension
+from argosy.sql.parser.schema.enums_and_extensions import CreateExtension, DropExtension
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog_writes import bump_catalog_version
 from argosy.sql.storage.key_encoding import extension_key

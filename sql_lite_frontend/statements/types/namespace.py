@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
-from argosy.sql.parser.schema import changes, types
+from argosy.sql.parser.schema import changes, enums_and_extensions
 from argosy.sql.statements.definition.sequences import drop_sequence
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
 from argosy.sql.statements.schema.removal import drop
@@ -33,10 +33,10 @@ def empty_schema(context: SchemaContext, statement: changes.EmptySchema) -> Coro
     yield from drop(context, changes.Drop("table", _names(tables), cascade=True))
     for sequence in (yield from all_sequences(transaction)):  # Those of columns have gone with their tables.
         yield from drop_sequence(sequence.name, True, context.state, context.rng)
-    yield from drop_enums(context, types.DropEnum(enums, False, True))
+    yield from drop_enums(context, enums_and_extensions.DropEnum(enums, False, True))
     # PostgreSQL installs every extension in `public`, except this one.
     extensions = tuple(each for each in (yield from all_extensions(transaction)) if each != "plpgsql")
-    yield from drop_extensions(context, types.DropExtension(extensions, False))
+    yield from drop_extensions(context, enums_and_extensions.DropExtension(extensions, False))
 
 
 def _names(objects: Iterable[Table | View]) -> tuple[ast.TableName, ...]:

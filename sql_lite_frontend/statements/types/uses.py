@@ -4,11 +4,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from argosy.sql.base.enums import EnumType, is_enum, parse_enum
+from argosy.sql.base.datatypes.builtin.enums import EnumType, enum_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import postgres_source
-from argosy.sql.planner.stored.enums import named_enums
+from argosy.sql.planner.stored.enums import references_in
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
 from argosy.sql.statements.schema.source_text import rename_at
@@ -17,7 +17,7 @@ from argosy.sql.storage.catalog import Column, Table, View
 
 def has_type(column: Column, enum: EnumType) -> bool:
     """Return whether a column holds values of the type, or arrays of them."""
-    return is_enum(column.declared) and parse_enum(column.declared).id == enum.id
+    return (own := enum_of(column)) is not None and own.id == enum.id
 
 
 def uses_type(owner: Table | View, enum: EnumType) -> bool:
@@ -29,7 +29,7 @@ def uses_type(owner: Table | View, enum: EnumType) -> bool:
 
 def _locations(text: str, parse: Callable[[str], Any], name: str) -> list[int]:
     """Return the places where a stored text names a type. Only PostgreSQL's dialect can."""
-    return [each.location for each in named_enums(parse(text)) if each.name == name] if postgres_source(text) else []
+    return [each.location for each in references_in(parse(text)) if each.name == name] if postgres_source(text) else []
 
 
 def _texts(table: Table) -> list[str]:
@@ -41,9 +41,9 @@ def _texts(table: Table) -> list[str]:
 
 def require_type_unnamed(table: Table, removed: Column, location: int) -> None:
     """Raise 2BP01 if the table has lost its last column of an enum type that one of its expressions still names."""
-    if not is_enum(removed.declared) or any(each.declared == removed.declared for each in table.columns):
+    if (enum := enum_of(removed)) is None or any(each.declared == removed.declared for each in table.columns):
         return
-    name = parse_enum(removed.declared).name
+    name = enum.name
     if any(_locations(each, parse_stored_expression, name) for each in _texts(table)):
         message = f'an expression of table {table.name} casts to type "{name}", so it needs column {removed.name}'
         raise SqlError("2BP01", message, location, "drop that constraint, index or default first")

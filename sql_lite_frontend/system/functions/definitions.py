@@ -9,7 +9,7 @@ from argosy.sql.base.system.named_oid import NamedOid
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.base.system.signatures import VISIBILITY_KINDS
-from argosy.sql.system import builtins, types
+from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.lookup import to_alias, type_name
 from argosy.sql.system.objects import Attribute, Relation
@@ -105,7 +105,7 @@ def _function(describe: Callable[[Any], str]) -> Callable[[SystemContext, int], 
 def _function_definition(routine: Any) -> str:
     head = f"CREATE OR REPLACE FUNCTION {PG_CATALOG}.{quote_name(routine.name)}({builtins.argument_list(routine)})"
     body = f"AS $function${routine.name}$function$"
-    return f"{head}\n RETURNS {types.format_type(routine.result)}\n LANGUAGE internal\n{body}\n"
+    return f"{head}\n RETURNS {type_names.format_type(routine.result)}\n LANGUAGE internal\n{body}\n"
 
 
 def _description(context: SystemContext, key: dict[int, int]) -> str | None:
@@ -163,8 +163,8 @@ _OF_MISSING_OBJECTS = (
 
 FUNCTIONS: dict[str, Callable[..., Any]] = {
     **dict.fromkeys(_OF_MISSING_OBJECTS, lambda *_: None),
-    "format_type": lambda context, oid, modifier: type_name(context, oid, modifier) or types.format_type(oid),
-    "oidvectortypes": lambda _, oids: ", ".join(map(types.format_type, oids.items)),
+    "format_type": lambda context, oid, modifier: type_name(context, oid, modifier) or type_names.format_type(oid),
+    "oidvectortypes": lambda _, oids: ", ".join(map(type_names.format_type, oids.items)),
     "pg_get_expr": _expression,
     "pg_get_constraintdef": _constraint,
     "pg_get_indexdef": _index,
@@ -172,7 +172,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "pg_get_ruledef": _rule,
     "pg_get_serial_sequence": _serial_sequence,
     "pg_get_functiondef": _function(_function_definition),
-    "pg_get_function_result": _function(lambda routine: types.format_type(routine.result)),
+    "pg_get_function_result": _function(lambda routine: type_names.format_type(routine.result)),
     "pg_get_function_arguments": _function(builtins.argument_list),
     "pg_get_function_identity_arguments": _function(builtins.argument_list),
     "obj_description": _object_description,
@@ -195,10 +195,10 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "pg_indexam_has_property": lambda _, oid, name: (
         _INDEX_METHOD_PROPERTIES.get(name.lower()) if oid == builtins.BTREE_OID else None
     ),
-    "_pg_char_max_length": _pure(types.character_length),
-    "_pg_char_octet_length": _pure(types.octet_length),
-    "_pg_numeric_precision": _pure(types.numeric_precision),
-    "_pg_numeric_precision_radix": _pure(types.numeric_radix),
-    "_pg_numeric_scale": _pure(types.numeric_scale),
-    "_pg_datetime_precision": _pure(types.datetime_precision),
+    "_pg_char_max_length": _pure(type_names.character_length),
+    "_pg_char_octet_length": _pure(type_names.octet_length),
+    "_pg_numeric_precision": _pure(type_names.numeric_precision),
+    "_pg_numeric_precision_radix": _pure(type_names.numeric_radix),
+    "_pg_numeric_scale": _pure(type_names.numeric_scale),
+    "_pg_datetime_precision": _pure(type_names.datetime_precision),
 }

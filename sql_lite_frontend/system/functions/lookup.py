@@ -5,17 +5,17 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
+from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.numbers import OID_LIMIT
-from argosy.sql.base.postgres.types import TYPES_BY_OID
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.names import parse_name, quote_name, split_types
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
+from argosy.sql.base.text_formats.numbers import OID_LIMIT
 from argosy.sql.planner.system.listing import Routine
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES
-from argosy.sql.system.types import format_type, oid_of, parse_enum_name, parse_type
+from argosy.sql.system.type_names import format_type, oid_of, parse_enum_name, parse_type
 
 
 class AliasType(NamedTuple):

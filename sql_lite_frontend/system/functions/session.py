@@ -8,11 +8,12 @@ from functools import partial
 from typing import Any
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import SERVER_VERSION
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.base.temporal import to_timestamptz
-from argosy.sql.base.values import INTEGER_MAX, micros_to_timestamp, to_text
+from argosy.sql.base.values import INTEGER_MAX, micros_to_timestamp
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation

@@ -6,8 +6,8 @@ from dataclasses import replace
 from decimal import Decimal
 from itertools import zip_longest
 
+from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.text import text_encoder
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type
@@ -17,7 +17,7 @@ from argosy.sql.parser.stored import postgres_source
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.enums import named_enums
+from argosy.sql.planner.stored.enums import references_in
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, ForeignKey, Index, constraint_timing
@@ -33,7 +33,7 @@ from argosy.sql.system.printing.expressions import (
 )
 from argosy.sql.system.printing.fragments import ATOM, CALL, PLAIN, Fragment, Style
 from argosy.sql.system.printing.portable import PortablePrinter
-from argosy.sql.system.types import type_key
+from argosy.sql.system.type_names import type_key
 
 _QUALIFIED = re.compile(r'"?public"?\s*\.', re.IGNORECASE)
 _ENVIRONMENT = Parameter(0, Type.NULL, False)  # Expressions are bound only for their types, and never evaluated.
@@ -171,7 +171,7 @@ def view_definition(view: Relation, qualified: bool = False) -> str | None:
     text = postgres_source(view.source.text) or view.source.text
     query = parse_view_query(view.source.text) if qualified else None
     locations = {each.location for each in find_nodes(query, ast.TableName) if not each.schema}
-    locations |= {each.location for each in named_enums(query) if not _QUALIFIED.match(text, each.location)}
+    locations |= {each.location for each in references_in(query) if not _QUALIFIED.match(text, each.location)}
     for location in sorted(locations - {-1}, reverse=True):
         if not text[:location].rstrip().endswith("."):  # Argosy's dialect accepts a schema, and forgets it.
             text = f"{text[:location]}{PUBLIC}.{text[location:]}"

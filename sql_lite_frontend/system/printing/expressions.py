@@ -8,10 +8,10 @@ from collections.abc import Callable, Sequence
 from datetime import UTC
 from typing import Any
 
-from argosy.sql.base.enums import is_enum
+from argosy.sql.base.datatypes.builtin.enums import enum_of
+from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
-from argosy.sql.base.postgres.text import text_decoder
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
@@ -30,7 +30,7 @@ from argosy.sql.system.printing.fragments import (
     Style,
     operand,
 )
-from argosy.sql.system.types import OIDS, array_oid, element_oid, find_type, format_type, type_key
+from argosy.sql.system.type_names import OIDS, array_oid, element_oid, find_type, format_type, type_key
 
 BOOL, TEXT, VARCHAR, BPCHAR, REGCLASS = (OIDS[each] for each in ("bool", "text", "varchar", "bpchar", "regclass"))
 NUMBERS = INT2, INT4, INT8, NUMERIC, FLOAT4, FLOAT8 = tuple(
@@ -101,7 +101,7 @@ class ExpressionPrinter:
             case ast.Column(_, name):
                 is_keyword = name in KEYWORDS and self._binder.scope.try_resolve(node) is None
                 return Fragment(name.upper() if is_keyword else quote_name(name), ATOM, self._type_of(node))
-            case ast.Cast() if is_enum(node.declared):
+            case ast.Cast() if enum_of(node):
                 return self._coerce(self._node(node.argument), self._type_of(node))
             case ast.Cast():
                 return self._coerce(self._node(node.argument), *type_key(node))

@@ -21,7 +21,7 @@ from argosy.sql.system.printing.expressions import (
     UnprintableError,
 )
 from argosy.sql.system.printing.fragments import ATOM, CALL, Fragment
-from argosy.sql.system.types import OIDS
+from argosy.sql.system.type_names import OIDS
 
 BYTEA, DATE, TIMESTAMPTZ = (OIDS[each] for each in ("bytea", "date", "timestamptz"))
 _NOW = "timezone('UTC', now())"

@@ -5,7 +5,7 @@
     relations     pg_class, pg_attribute, pg_constraint and the other tables that describe the user's objects
     grouped_keys  the primary keys on which a view depends
     builtin       pg_type, pg_proc and the other tables that describe the engine
-    types         enum labels and extensions
+    enums_and_extensions  pg_enum and pg_extension
     views         pg_tables, pg_roles, pg_settings and the other views of pg_catalog
     standard      information_schema
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import cache
 
 from argosy.sql.base.arrays import vector
-from argosy.sql.base.postgres.types import PG_TYPES, PgType
+from argosy.sql.base.datatypes.pg_types import PG_TYPES, PgType
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.planner.system.listing import builtin_casts
@@ -12,7 +12,7 @@ from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
 from argosy.sql.system.rows.registry import Row, rows_of
-from argosy.sql.system.types import OIDS
+from argosy.sql.system.type_names import OIDS
 
 NAMESPACE = NAMESPACES[PG_CATALOG]
 FIRST_CAST_OID = 10_100

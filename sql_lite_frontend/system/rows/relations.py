@@ -5,6 +5,7 @@ from itertools import zip_longest
 from typing import Any
 
 from argosy.sql.base.arrays import Array, vector
+from argosy.sql.base.datatypes.builtin.integers import INTEGER
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
@@ -24,7 +25,7 @@ from argosy.sql.system.objects import (
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows.grouped_keys import grouped_keys
 from argosy.sql.system.rows.registry import Row, rows_of
-from argosy.sql.system.types import OIDS, find_type
+from argosy.sql.system.type_names import find_type
 
 PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTENSION = (
     system_relations()[PG_CATALOG, f"pg_{each}"].oid
@@ -42,7 +43,7 @@ def node_tree(kind: str, oid: int) -> str:
 
 def sequence_type(sequence: Relation) -> int:
     """Return the OID of a sequence's data type."""
-    return OIDS[{"SMALLINT": "int2", "INTEGER": "int4", "INT4": "int4"}.get(sequence.source.declared, "int8")]
+    return (sequence.source.declared or INTEGER).catalog.oid
 
 
 def constraint_columns(constraint: Constraint) -> tuple[int, ...]:

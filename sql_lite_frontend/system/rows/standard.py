@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Any
 
-from argosy.sql.base.postgres.types import TYPES_BY_OID, PgType
+from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID, PgType
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
-from argosy.sql.system import builtins, types
+from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, view_definition
@@ -42,12 +42,14 @@ def _type_names(context: SystemContext, kind: PgType) -> dict[str, Any]:
 
 def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[str, Any]:
     return dict(
-        _type_names(context, types.find_type(oid)),
-        character_maximum_length=types.character_length(oid, modifier),
-        character_octet_length=types.octet_length(oid, modifier),
-        numeric_precision=types.numeric_precision(oid, modifier), numeric_scale=types.numeric_scale(oid, modifier),
-        numeric_precision_radix=types.numeric_radix(oid, modifier), interval_type=types.interval_type(oid, modifier),
-        datetime_precision=types.datetime_precision(oid, modifier),
+        _type_names(context, type_names.find_type(oid)),
+        character_maximum_length=type_names.character_length(oid, modifier),
+        character_octet_length=type_names.octet_length(oid, modifier),
+        numeric_precision=type_names.numeric_precision(oid, modifier),
+        numeric_scale=type_names.numeric_scale(oid, modifier),
+        numeric_precision_radix=type_names.numeric_radix(oid, modifier),
+        interval_type=type_names.interval_type(oid, modifier),
+        datetime_precision=type_names.datetime_precision(oid, modifier),
     )  # fmt: skip
 
 
@@ -122,7 +124,7 @@ def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Any]:
 def _element_types(context: SystemContext) -> Iterator[Row]:
     for relation in _tables_and_views(context):
         for each in relation.attributes:
-            if element := types.find_type(each.type_oid).element:
+            if element := type_names.find_type(each.type_oid).element:
                 yield dict(
                     _named(context, "object", relation.name, relation.schema) | _type_names(context, element),
                     object_type="TABLE", collection_type_identifier=str(each.number), dtd_identifier=f"a{each.number}",

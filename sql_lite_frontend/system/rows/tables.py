@@ -9,10 +9,10 @@ from argosy.sql.base.system.relations import SystemColumn, SystemRelation
 from argosy.sql.base.types import Type
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.system.context import SystemContext, TableRows
-from argosy.sql.system.rows import builtin, relations, standard, types, views
+from argosy.sql.system.rows import builtin, enums_and_extensions, relations, standard, views
 from argosy.sql.system.rows.registry import ROW_SOURCES, Compute, Lifetime
 
-__all__ = ["builtin", "relations", "standard", "table_rows", "types", "views"]  # They register their row sources.
+__all__ = ["builtin", "enums_and_extensions", "relations", "standard", "table_rows", "views"]
 
 _BLANKS = {Type.BOOLEAN: False, Type.INTEGER: 0, Type.REAL: 0.0, Type.TEXT: "", Type.BLOB: b""}
 

@@ -14,7 +14,7 @@ from argosy.sql.system.objects import OWNER_OID
 from argosy.sql.system.printing.definitions import index_definition, view_definition
 from argosy.sql.system.rows.registry import Lifetime, Row, rows_of
 from argosy.sql.system.rows.relations import sequence_type
-from argosy.sql.system.types import format_type
+from argosy.sql.system.type_names import format_type
 
 HIDDEN_PASSWORD = "********"  # PostgreSQL shows this for every role, whether or not it has a password.
 

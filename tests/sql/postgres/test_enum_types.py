@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.binary import binary_decoder, binary_encoder
 from argosy.sql.session import versions
 
 SECTIONS = Path(__file__).with_name("enum_types.txt").read_text().split("\n== ")[1:]

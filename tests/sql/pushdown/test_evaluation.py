@@ -8,7 +8,7 @@ import pytest
 from argosy.node.base.codec import encode
 from argosy.sql.base.types import Type
 from argosy.sql.pushdown.evaluation import load_program
-from argosy.sql.pushdown.program import ARGUMENT, COLUMN, Node, Program, Slot
+from argosy.sql.pushdown.program import ARGUMENT, COLUMN, Node, Program, Slot, encode_program
 from argosy.sql.pushdown.values import decode_rows
 from argosy.sql.storage.row_encoding import OlderRows, row_layout
 from argosy.txn.protocol.programs import Declined
@@ -25,7 +25,7 @@ def stored(*rows):
 
 
 def evaluate(program, arguments, values):
-    run = load_program(encode(program), encode(arguments))
+    run = load_program(encode_program(program), encode(arguments))
     run.add(values)
     return run.result()
 
@@ -37,7 +37,7 @@ def test_valid_program_runs():
 @pytest.mark.parametrize(
     ("program", "reason"),
     [
-        ("not a program", "Malformed"),
+        ("not a program", "ValidationError"),
         (VALID._replace(version=2), "unknown version"),
         (VALID._replace(aggregates=("string_agg",)), "aggregate is invalid"),
         (VALID._replace(nodes=(NUMBER, NUMBER)), "not BOOLEAN"),
@@ -55,7 +55,7 @@ def test_valid_program_runs():
 )
 def test_invalid_program_is_declined(program, reason):
     with pytest.raises(Declined, match=reason):
-        load_program(encode(program), encode([1]))
+        load_program(encode_program(program), encode([1]))
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def test_invalid_program_is_declined(program, reason):
 )
 def test_invalid_arguments_are_declined(program, arguments):
     with pytest.raises(Declined):
-        load_program(encode(program), encode(arguments))
+        load_program(encode_program(program), encode(arguments))
 
 
 def test_invalid_stored_rows_are_declined():
@@ -75,7 +75,7 @@ def test_invalid_stored_rows_are_declined():
 
 
 def test_costly_program_gets_smaller_slices_and_no_large_rows():
-    run = load_program(encode(LIKE._replace(nodes=LIKE.nodes * 100)), encode(["%a%"]))
+    run = load_program(encode_program(LIKE._replace(nodes=LIKE.nodes * 100)), encode(["%a%"]))
     assert run.rows_max < 1_000 and run.bytes_max < 4_096
     with pytest.raises(Declined, match="row is too large"):
         run.add(stored((1, "a" * 10_000)))

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import pg_type_of
 from argosy.sql.postgres.copying import CopyIn, CopyOut
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.portals import Portal

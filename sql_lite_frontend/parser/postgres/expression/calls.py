@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
+from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.functions.aggregate import AGGREGATES
@@ -229,7 +230,7 @@ def keyword_name(fields: Node) -> str:
 
 def _keyword_function(translator: "Translator", fields: Node) -> ast.Call:
     location, places = translator.location(fields), fields.get("typmod", 0)
-    arguments = () if places < 0 else (ast.Constant(places, Type.INTEGER, location, "INT4"),)
+    arguments = () if places < 0 else (ast.Constant(places, Type.INTEGER, location, INT4),)
     return call(keyword_name(fields), arguments, location)
 
 

@@ -3,11 +3,12 @@
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from argosy.sql.base.declared import ColumnType
+from argosy.sql.base.datatypes.builtin.integers import INT4
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.pg_types import resolve_postgres_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import resolve_postgres_type
 from argosy.sql.base.system.relations import INFORMATION_SCHEMA, STANDARD_DOMAINS
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import POSTGRES, SCHEMAS, Node, rule, strings, unsupported
 from argosy.sql.parser.query.lowering import check_collation
@@ -15,7 +16,7 @@ from argosy.sql.parser.query.lowering import check_collation
 if TYPE_CHECKING:
     from argosy.sql.parser.postgres.translator import Translator
 
-_INTEGER_BITS = {"INT4": 32, "": 64}
+_INTEGER_BITS: dict[DataType | None, int] = {INT4: 32, None: 64}
 
 
 def unqualified(names: list[Node], location: int) -> str:
@@ -28,7 +29,7 @@ def unqualified(names: list[Node], location: int) -> str:
     return name
 
 
-def column_type(translator: "Translator", fields: Node) -> ColumnType:
+def column_type(translator: "Translator", fields: Node) -> TypeInfo:
     """Translate the fields of a TypeName."""
     translator.check_fields(fields, "a type", "names", "typmods", "typemod", "arrayBounds")
     location, modifiers = translator.location(fields), []
@@ -51,7 +52,7 @@ def _type_cast(translator: "Translator", fields: Node) -> Any:
     return cast(value, target, value.location if location < 0 else location)
 
 
-def cast(value: Any, target: ColumnType, location: int) -> ast.Expression:
+def cast(value: Any, target: TypeInfo, location: int) -> ast.Expression:
     """Return the cast of a translated expression."""
     element = target.type.element
     if element is not None and _is_array(value):
@@ -66,9 +67,7 @@ def cast(value: Any, target: ColumnType, location: int) -> ast.Expression:
             for each in value.arguments
         )
         value = replace(value, arguments=items) if items else ast.Constant("{}", Type.UNKNOWN, value.location)
-    return ast.Cast(
-        value, target.type, location, target.type is Type.BLOB, target.declared, POSTGRES, target.digits, target.scale
-    )
+    return ast.Cast(value, target.type, location, target.type is Type.BLOB, target.declared, POSTGRES)
 
 
 def _is_array(value: Any) -> bool:
@@ -79,7 +78,7 @@ def _is_leaf(value: Any) -> bool:
     return isinstance(value, ast.Constant | ast.Parameter)
 
 
-def _bits_to_integer(text: str, declared: str, location: int) -> ast.Cast:
+def _bits_to_integer(text: str, declared: DataType | None, location: int) -> ast.Cast:
     """Translate a cast such as `x'ff'::integer`, which reads the bits as two's complement."""
     digits, is_hex, width = text[1:], text[0] == "x", _INTEGER_BITS[declared]
     if invalid := digits.strip("0123456789abcdefABCDEF" if is_hex else "01"):

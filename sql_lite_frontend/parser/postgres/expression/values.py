@@ -4,6 +4,7 @@ import re
 from decimal import Decimal, InvalidOperation
 from typing import TYPE_CHECKING, Any
 
+from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PARAMETERS_MAX
 from argosy.sql.base.types import Type
@@ -21,7 +22,7 @@ _INTEGER = re.compile(r"-?(?:[0-9]{1,19}|(?P<prefixed>0[xob][0-9a-f]{1,128}))", 
 def _constant(translator: "Translator", fields: Node) -> ast.Constant | ast.Cast:
     location = translator.location(fields)
     if "ival" in fields:
-        return ast.Constant(fields["ival"].get("ival", 0), Type.INTEGER, location, "INT4")
+        return ast.Constant(fields["ival"].get("ival", 0), Type.INTEGER, location, INT4)
     if "sval" in fields:
         return ast.Constant(fields["sval"].get("sval", ""), Type.UNKNOWN, location)
     if "fval" in fields:
@@ -39,7 +40,7 @@ def number(text: str, location: int) -> ast.Constant | ast.Cast:
     if match := _INTEGER.fullmatch(text):
         value = int(text, 0 if match["prefixed"] else 10)
         if INTEGER_MIN <= value <= INTEGER_MAX:
-            return ast.Constant(value, Type.INTEGER, location, "INT4" if INT4_MIN <= value <= INT4_MAX else "")
+            return ast.Constant(value, Type.INTEGER, location, INT4 if INT4_MIN <= value <= INT4_MAX else None)
         text = str(value)
     try:
         rounded = normalize_numeric(Decimal(text))
@@ -102,7 +103,7 @@ def _indirection(translator: "Translator", fields: Node) -> Any:
         return value
     if not any(each.get("is_slice") for each in indices):
         return call("subscript", (value, *translator.expressions(each["uidx"] for each in indices)), value.location)
-    omitted, one = ast.Constant(True, Type.BOOLEAN), ast.Constant(1, Type.INTEGER, declared="INT4")
+    omitted, one = ast.Constant(True, Type.BOOLEAN), ast.Constant(1, Type.INTEGER, declared=INT4)
     limits: list[Any] = []
     for each in indices:  # Beside a slice, a plain subscript `n` means `1:n`.
         low = translator.optional(each.get("lidx")) or (omitted if each.get("is_slice") else one)

@@ -6,14 +6,14 @@ from dataclasses import replace
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import Node, unsupported
 from argosy.sql.parser.postgres.schema import source
+from argosy.sql.parser.postgres.schema.enums_and_extensions import type_name
 from argosy.sql.parser.postgres.schema.names import object_kind, relation
 from argosy.sql.parser.postgres.schema.sequences import sequence_options
 from argosy.sql.parser.postgres.schema.tables import IDENTITY_KINDS, TableElements, require_immediate, typed_column
 from argosy.sql.parser.postgres.schema.tokens import Tokens, after, items, tokens_of
-from argosy.sql.parser.postgres.schema.types import type_name
 from argosy.sql.parser.postgres.translator import Translator
 from argosy.sql.parser.schema import changes
-from argosy.sql.parser.schema.types import AlterEnum
+from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
 from argosy.sql.parser.statement import Tagged
 
 # These concern PostgreSQL's owners, physical layout and statistics, or turn off what Argosy does not have.

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from argosy.sql.base.declared import SEQUENCE_TYPES
+from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
@@ -52,7 +52,7 @@ def _option(translator: Translator, name: str, argument: Any, location: int) -> 
             kind = translator.column_type(argument["TypeName"])
             if kind.type is not Type.INTEGER or kind.declared not in SEQUENCE_TYPES:
                 raise SqlError("22023", "sequence type must be smallint, integer, or bigint", location)
-            return "declared", SEQUENCE_TYPES[kind.declared]
+            return "declared", kind.declared
         case "sequence_name":
             return "name", dotted_relation(translator, strings(argument["List"]["items"])).name
         case "owned_by":

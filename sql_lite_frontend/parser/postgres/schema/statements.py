@@ -6,7 +6,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.nodes import Node, strings, unsupported
-from argosy.sql.parser.postgres.schema import schemas, source, types
+from argosy.sql.parser.postgres.schema import enums_and_extensions, schemas, source
 from argosy.sql.parser.postgres.schema.alterations import alter_table, rename
 from argosy.sql.parser.postgres.schema.indexes import create_index
 from argosy.sql.parser.postgres.schema.names import columns, dotted_relation, object_kind, relation
@@ -44,7 +44,7 @@ def _drop(translator: Translator, node: Node) -> Tagged:
     if kind in ABSENT_KINDS and if_exists:
         return changes.NoChange(f"{kind} does not exist, skipping"), tag
     if kind in ("type", "extension"):
-        return types.drop(translator, node), tag
+        return enums_and_extensions.drop(translator, node), tag
     if kind == "schema":
         return schemas.drop_schema(node), tag
     if kind not in ("table", "view", "index", "sequence"):
@@ -63,7 +63,7 @@ def _truncate(translator: Translator, node: Node) -> Tagged:
 def _comment(translator: Translator, node: Node) -> Tagged:
     kind = object_kind(node["objtype"])
     if kind in ("type", "extension"):
-        return types.comment(translator, node), "COMMENT"
+        return enums_and_extensions.comment(translator, node), "COMMENT"
     if kind == "schema":
         return schemas.comment_on_schema(node), "COMMENT"
     if kind not in ("table", "view", "index", "sequence", "column", "constraint"):
@@ -79,18 +79,18 @@ def _comment(translator: Translator, node: Node) -> Tagged:
 def _alter_owner(translator: Translator, node: Node) -> Tagged:
     if node["objectType"] == "OBJECT_SCHEMA":
         return schemas.alter_schema_owner(node), "ALTER SCHEMA"
-    return types.alter_owner(translator, node)
+    return enums_and_extensions.alter_owner(translator, node)
 
 
 # Maps the parser's name for a statement to the function that returns its AST and its command tag.
 SCHEMA_STATEMENTS: dict[str, Callable[[Translator, Node], Tagged]] = {
-    "AlterEnumStmt": types.alter_enum,
+    "AlterEnumStmt": enums_and_extensions.alter_enum,
     "AlterOwnerStmt": _alter_owner,
     "AlterSeqStmt": alter_sequence,
     "AlterTableStmt": alter_table,
     "CommentStmt": _comment,
-    "CreateEnumStmt": types.create_enum,
-    "CreateExtensionStmt": types.create_extension,
+    "CreateEnumStmt": enums_and_extensions.create_enum,
+    "CreateExtensionStmt": enums_and_extensions.create_extension,
     "CreateSchemaStmt": schemas.create_schema,
     "CreateSeqStmt": create_sequence,
     "CreateStmt": create_table,

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
+from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
@@ -18,9 +19,9 @@ from argosy.sql.parser.schema import changes
 Columns = tuple[ast.Column, ...]
 # Maps each serial type to the declared type of its column.
 SERIAL_TYPES = {
-    **dict.fromkeys(("smallserial", "serial2"), "SMALLINT"),
-    **dict.fromkeys(("serial", "serial4"), "INT4"),
-    **dict.fromkeys(("bigserial", "serial8"), ""),
+    **dict.fromkeys(("smallserial", "serial2"), SMALLINT),
+    **dict.fromkeys(("serial", "serial4"), INT4),
+    **dict.fromkeys(("bigserial", "serial8"), None),
 }
 ACTIONS = {"a": "no action", "r": "restrict", "c": "cascade", "n": "set null", "d": "set default"}
 IDENTITY_KINDS = {"a": "always", "d": "by default"}
@@ -98,8 +99,8 @@ def typed_column(translator: Translator, name: str, node: Node) -> ast.ColumnDef
     location = translator.location(node)
     if "collClause" in node:
         check_collation(strings(node["collClause"]["collname"])[-1], translator.location(node["collClause"]))
-    kind, digits, scale, declared = translator.column_type(node["typeName"])
-    return ast.ColumnDef(name, kind, False, None, digits, scale, location, declared)
+    kind, _, declared = translator.column_type(node["typeName"])
+    return ast.ColumnDef(name, kind, False, None, location, declared)
 
 
 class TableElements:

@@ -17,20 +17,12 @@ from math import isfinite
 from typing import Any
 
 from argosy.sql.base import json_text
-from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.declared import make_fit
+from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
+from argosy.sql.base.datatypes.pg_types import data_type
+from argosy.sql.base.datatypes.registry import CASTS, SQL_TYPES, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
-from argosy.sql.base.values import (
-    CASTS,
-    INTEGER_MAX,
-    INTEGER_MIN,
-    NUMERIC_DIGITS_MAX,
-    SQL_TYPES,
-    check_integer,
-    check_real,
-    to_text,
-)
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX, check_integer, check_real
 from argosy.sql.planner.dml import column_default
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL, SHOWN_CHARS_MAX, RowBatch, show
 from argosy.sql.shell.transfer.columns.dates import ISO_DATES, read_timestamp, to_utc
@@ -68,7 +60,8 @@ class ColumnConverter:
         if column.type in (Type.TEXT, Type.BLOB, Type.ANY):
             self._special_values |= {EMPTY_TEXT: "", QUOTED_NULL: null}
         self._rounding_reported = False
-        self._fit = elementwise(make_fit(column.declared, column.name), column.type) if column.declared else None
+        self._fit = data_type(value_type(column)).fit(column.name)
+        self._precision = precision_of(column)
 
     def convert(self, raw: Sequence[Any], errors: dict[int, str]) -> Sequence[Any]:
         """Return the SQL values. The reason for each bad value is stored in `errors` under its position."""
@@ -93,12 +86,12 @@ class ColumnConverter:
         column, raw = self.column, batch.columns[self.position]
         if self._rounding_reported or column.type.element:
             return
-        if not (column.digits or (column.type is Type.REAL and self._may_round(raw))):
+        if not (self._precision or (column.type is Type.REAL and self._may_round(raw))):
             return
         for line, each, value in zip(batch.lines, raw, values, strict=True):
             if value is not None and each is not MISSING and self._is_rounded(str(each), value):
                 self._rounding_reported = True
-                kept = f"{column.scale} decimal places" if column.digits else "the precision of REAL"
+                kept = f"{self._precision.scale} decimal places" if self._precision else "the precision of REAL"
                 warn(line, f"column {column.name} rounds {str(each)[:SHOWN_CHARS_MAX]} and any later values to {kept}")
                 return
 
@@ -108,9 +101,9 @@ class ColumnConverter:
         return max(map(len, texts), default=0) > REAL_DIGITS
 
     def _is_rounded(self, text: str, value: Any) -> bool:
-        if self.column.digits:
+        if self._precision:
             _, digits, exponent = value.as_tuple()
-            return -exponent > self.column.scale and any(digits[self.column.scale + exponent :])
+            return -exponent > self._precision.scale and any(digits[self._precision.scale + exponent :])
         if len(text) <= REAL_DIGITS or text == repr(value):
             return False
         number = read_number(text, "." if self._typed else self._format.mark or ".")

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any
 
-from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEMPORAL_TYPES, Type
+from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
+from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL
 from argosy.sql.shell.transfer.columns.dates import DateProfile
 from argosy.sql.shell.transfer.columns.numbers import NumberProfile
@@ -13,7 +14,7 @@ from argosy.sql.shell.transfer.columns.numbers import NumberProfile
 NULL_MARKERS = ("NA", "N/A", "n/a", "#N/A", "NULL", "null", "\\N", "NaN", "nan", "None", "-")  # For a missing value.
 TIME_TYPES = TEMPORAL_TYPES
 # The types whose values a file can spell only as SQL does.
-SQL_FORMAT_TYPES = (Type.TIME, Type.INTERVAL, Type.UUID, *JSON_TYPES)
+SQL_FORMAT_TYPES = tuple(each for each in TEXT_FORM_TYPES if each not in TEMPORAL_TYPES)
 BOOLEAN = re.compile(r"\s*(?:true|false)\s*", re.IGNORECASE)
 JSON_NUMBERS = {int, float, Decimal}
 

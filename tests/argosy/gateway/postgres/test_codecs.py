@@ -6,10 +6,8 @@ import pytest
 
 from argosy.gateway.postgres import framing
 from argosy.gateway.postgres.scram import BOUND_MECHANISM, MECHANISM, ScramExchange
+from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder, named_type, text_decoder, text_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.binary import binary_decoder, binary_encoder
-from argosy.sql.base.postgres.text import text_decoder, text_encoder
-from argosy.sql.base.postgres.types import named_type
 from argosy.txn.access.passwords import derive_verifier
 from tests.argosy.gateway.postgres import wire
 

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from argosy.sql.base.arrays import ELEMENTS_MAX, Array, format_array, parse_array
+from argosy.sql.base.datatypes.pg_types import named_type, pg_type_of
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.postgres.types import named_type, pg_type_of
 from argosy.sql.executor.spill.codec import BlockCodec
 from argosy.sql.storage.key_encoding import encode_value
 

@@ -4,8 +4,8 @@ import math
 
 import pytest
 
+from argosy.sql.base.datatypes.pg_types import pg_type_of, type_modifier
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import pg_type_of, type_modifier
 from argosy.sql.statements.sql_text import format_literal
 
 PARAMETERS = {

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import argosy
+from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.values import to_text
 from argosy.sql.shell.script import run_script
 
 FIXTURES = Path(__file__).parent / "fixtures"

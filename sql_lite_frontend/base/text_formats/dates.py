@@ -7,8 +7,8 @@ from functools import lru_cache
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval, parse_interval
-from argosy.sql.base.postgres.numbers import SPACE, invalid_input
-from argosy.sql.base.postgres.zones import find_abbreviation
+from argosy.sql.base.text_formats.numbers import SPACE, invalid_input
+from argosy.sql.base.text_formats.zones import find_abbreviation
 
 OFFSET_HOURS_MAX = 15
 _CLOCK = r"(?P<hour>\d{1,2}):(?P<minute>\d{1,2})(?::(?P<second>\d{1,2})(?P<fraction>\.\d*)?)?(?: *(?P<half>[ap])m\b)?"

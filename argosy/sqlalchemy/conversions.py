@@ -7,7 +7,7 @@ from typing import Any
 from sqlalchemy import Dialect, types
 from sqlalchemy.dialects import postgresql
 
-from argosy.sql.base.values import check_parameter
+from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.statements.sql_text import format_literal
 
 Processor = Callable[[Any], Any]

@@ -4,8 +4,9 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.declared import SEQUENCE_TYPES, ColumnType, split_declared
-from argosy.sql.base.enums import is_enum
+from argosy.sql.base.datatypes.builtin.enums import enum_of
+from argosy.sql.base.datatypes.builtin.integers import sequence_type
+from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.parser import ast
@@ -32,16 +33,15 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
     """Change the type of a column. Raises the errors of the conversion and of the table's constraints, or 2BP01."""
     position, wanted, location = find_column(table, action.column), action.definition, action.column.location
     old = table.columns[position]
-    new = replace(old, type=wanted.type, digits=wanted.digits, scale=wanted.scale, declared=wanted.declared)
+    new = replace(old, type=wanted.type, declared=wanted.declared)
     if new.type is not Type.INTEGER and (old.identity or old.autoincrement):
         raise SqlError("42P16", f"column {old.name} draws from a sequence, so it must be an integer", location)
-    declared = SEQUENCE_TYPES.get(new.declared, "")
-    if old.identity and declared != SEQUENCE_TYPES.get(old.declared, ""):
+    if old.identity and (declared := sequence_type(new)) != sequence_type(old):
         yield from change_sequence(old.sequence, (("declared", declared),), context.state, context.rng)
     if _is_widening(old, new) and _keeps_values(action):
         context.save(table, with_column(table, position, new))
         return
-    is_other_type = new.type is not old.type or is_enum(old.declared) or is_enum(new.declared)
+    is_other_type = new.type is not old.type or enum_of(old) or enum_of(new)
     for view in (yield from views_using(context, table, old)) if is_other_type else ():
         hint = "drop the view, and create it again afterwards"
         raise dependency_error(f"change the type of column {old.name}", f"view {view.name}", location, hint)
@@ -60,25 +60,20 @@ def set_type(context: SchemaContext, table: Table, action: SetType) -> Coro[None
 
 def _is_widening(old: Column, new: Column) -> bool:
     """Return whether every value of the old type is also one of the new type, with the same stored form."""
-    if old.type is not new.type or (new.digits and not (old.scale == new.scale and 0 < old.digits <= new.digits)):
+    if old.type is not new.type:
         return False
-    if is_enum(old.declared):  # Its order, and thus the meaning of stored expressions, differs from that of text.
-        return old.declared == new.declared
-    (old_name, old_size), (new_name, new_size) = split_declared(old.declared), split_declared(new.declared)
-    is_as_long = new_size is None or (old_size is not None and old_size <= new_size)
-    return (not new_name and old_name != "INET") or (old_name == new_name and is_as_long)  # As text, inet has a mask.
+    if old.declared is None or new.declared is None:
+        # A type with an order of its own gives stored expressions another meaning than its storage type does.
+        return new.declared is None and (old.declared is None or old.declared.sort_key() is None)
+    return new.declared.includes(old.declared)
 
 
 def _keeps_values(action: SetType) -> bool:
     """Return whether USING is absent, or is only the cast to the new type that migration tools always write."""
     using, wanted = action.using, action.definition
-    if isinstance(using, ast.Cast) and _full_type(using) == _full_type(wanted):
+    if isinstance(using, ast.Cast) and (using.type, using.declared) == (wanted.type, wanted.declared):
         using = using.argument
     return using is None or (isinstance(using, ast.Column) and using.name == action.column.name)
-
-
-def _full_type(node: ast.Cast | ast.ColumnDef) -> ColumnType:
-    return ColumnType(node.type, node.digits, node.scale, node.declared)
 
 
 def _converted(value: Any, old: Column, new: Column, location: int) -> Any:
@@ -112,7 +107,6 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
 
 def _in_session_zone(context: SchemaContext, old: Column, new: Column) -> Any:
     """Return a constant default in the new type if its conversion depends on the time zone, and otherwise None."""
-    from argosy.sql.base.postgres.types import pg_type_of
     from argosy.sql.functions.postgres.conversions import find_conversion
 
     conversion, value = find_conversion(pg_type_of(old), pg_type_of(new)), column_default(old).value

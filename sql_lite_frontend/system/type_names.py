@@ -3,10 +3,9 @@
 import re
 from typing import Any
 
-from argosy.sql.base.errors import SqlError
-from argosy.sql.base.postgres.types import (
-    INTERVAL_MASKS,
-    LENGTH_HEADER,
+from argosy.sql.base.datatypes.builtin.times import INTERVAL_MASKS
+from argosy.sql.base.datatypes.definition import LENGTH_HEADER
+from argosy.sql.base.datatypes.pg_types import (
     TYPES_BY_NAME,
     TYPES_BY_OID,
     PgType,
@@ -14,6 +13,7 @@ from argosy.sql.base.postgres.types import (
     resolve_postgres_type,
     type_modifier,
 )
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.relations import PUBLIC
 
 OIDS = {name: each.oid for name, each in TYPES_BY_NAME.items()}

@@ -1,0 +1,7 @@
+"""The text that PostgreSQL reads and writes.
+
+encodings.py   the client encodings
+numbers.py     the text formats and ranges of numbers, including NaN and the infinities
+dates.py       the text formats of dates and times, and time zone names
+zones.py       the abbreviations of time zones
+"""

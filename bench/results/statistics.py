@@ -138,14 +138,11 @@ def ratio_row(ours: ResultRow, theirs: ResultRow) -> ResultRow:
     return row | {"runs": pairs}
 
 
-def unpaired_ratio(metric: str, over: ResultRow, under: ResultRow) -> ResultRow:
-    """Return the ratio of one metric of two rows whose runs did not alternate. Its spread pairs the extremes."""
+def unpaired_ratio(metric: str, over: ResultRow, under: ResultRow) -> list[float]:
+    """Return the ratio of a metric in rows whose runs did not alternate, and its extremes over all pairs of runs."""
     ours, theirs = over["runs"][metric], under["runs"][metric]
-    return {
-        metric: round(over[metric] / max(1, under[metric]), 2),
-        f"{metric}_min": round(min(ours) / max(1, *theirs), 2),
-        f"{metric}_max": round(max(ours) / max(1, min(theirs)), 2),
-    }
+    pairs = (over[metric], under[metric]), (min(ours), max(theirs)), (max(ours), min(theirs))
+    return [round(one / max(1, other), 2) for one, other in pairs]
 
 
 def _round_ratio(ratio: float) -> float:

@@ -62,11 +62,14 @@ def run(params: ScaleParams, progress: ProgressFn) -> Generator[ResultRow, None,
 def scaling_ratio(large: ResultRow, small: ResultRow) -> ResultRow:
     """Return the ratio `large` / `small` of requests per CPU second, with its minimum and maximum over the runs."""
     sizes = large["shape"]["nodes"], small["shape"]["nodes"]
+    ratio, lowest, highest = unpaired_ratio("per_cpu_second", large, small)
     return {
         "ratio": f"{sizes[0]}/{sizes[1]} nodes",
         "operation": large["operation"],
         "shape": {name: value for name, value in large["shape"].items() if name != "nodes"},
-        **unpaired_ratio("per_cpu_second", large, small),
+        "per_cpu_second": ratio,
+        "per_cpu_second_min": lowest,
+        "per_cpu_second_max": highest,
     }
 
 

@@ -139,5 +139,6 @@ def ratio_rows(rows: Sequence[ResultRow]) -> list[ResultRow]:
 
 
 def _ratio(name: str, over: ResultRow, under: ResultRow) -> ResultRow:
-    row = {"ratio": name, "operation": over["operation"], "shape": {"share": over["shape"]["share"]}}
-    return row | unpaired_ratio("per_second", over, under)
+    row: ResultRow = {"ratio": name, "operation": over["operation"], "shape": {"share": over["shape"]["share"]}}
+    ratio, lowest, highest = unpaired_ratio("per_second", over, under)
+    return row | {"per_second": ratio, "per_second_min": lowest, "per_second_max": highest}

@@ -7,12 +7,13 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test stress soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo test test-long stress soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
-	@echo "make test           Run all tests, with warnings as errors. TESTS=path runs a subset."
+	@echo "make test           Run the tests, with warnings as errors. TESTS=path runs a subset."
+	@echo "make test-long      Run the long tests that make test leaves out: more seeds, and whole benchmarks."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
 	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (10 minutes)."
@@ -39,7 +40,10 @@ demo: $(READY)
 
 # Three workers suit two cores, because some tests mostly wait for node processes while others are CPU-bound.
 test: $(READY)
-	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal $(TESTS)
+	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal -m 'not long' $(TESTS)
+
+test-long: $(READY)
+	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal -m long $(TESTS)
 
 # SQLAlchemy's pytest plugin takes over collection, so its suite has a run and a configuration of its own.
 test-sqlalchemy: $(READY)

@@ -7,6 +7,8 @@ import signal
 import subprocess
 import sys
 
+import pytest
+
 from argosy.bench.harness.processes import child_pids
 from argosy.bench.results import console
 from argosy.bench.scenarios import kv, ycsb
@@ -32,6 +34,7 @@ def test_gets_are_loaded_and_measured_in_separate_runs(monkeypatch):
     assert [rate > 0 for rate in row["runs"]["per_second"]] == [True, True]
 
 
+@pytest.mark.long
 def test_etcd_api_is_measured_on_each_installed_system():
     params = etcd_api.EtcdApiParams(connections=3, inflight=2, keys=100, seconds=0.1, runs=1)
     peer = "etcd" if shutil.which("etcd") else None
@@ -41,6 +44,7 @@ def test_etcd_api_is_measured_on_each_installed_system():
         assert all(row["operation"] == operation and row["per_second"] > 0 for row in rows)
 
 
+@pytest.mark.long
 def test_ctrl_c_writes_partial_report_and_stops_nodes(tmp_path):
     command = [sys.executable, "-m", "bench", "suite", "--only", "ycsb", "--only", "idle", "--output", str(tmp_path)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:

@@ -1,6 +1,7 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-For more seeds, run `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
+`make test` runs the first five seeds of a workload, and `make test-long` the others. For more, run `make soak`
+or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
 import os
@@ -47,7 +48,11 @@ def run(config, record_totals):
 
 @pytest.mark.parametrize(
     ("workload", "first"),
-    [(each, first) for each in sorted(WORKLOADS) for first in range(0, SEEDS_OF.get(each, SEEDS), SEEDS_PER_TEST)],
+    [
+        pytest.param(each, first, marks=[pytest.mark.long] if first else [])
+        for each in sorted(WORKLOADS)
+        for first in range(0, SEEDS_OF.get(each, SEEDS), SEEDS_PER_TEST)
+    ],
 )
 def test_guarantees_hold_under_faults(workload, first, record_totals):
     for seed in range(first, min(first + SEEDS_PER_TEST, SEEDS_OF.get(workload, SEEDS))):
@@ -65,6 +70,7 @@ def test_guarantees_hold_without_leases(record_totals):
     assert not reached["raft: group quiesces (Z1)"]
 
 
+TRACED_ALWAYS = ("crowd", "sql", "watches")
 TRACES = """
 import sys
 from tests.simulator.__main__ import main
@@ -75,16 +81,23 @@ for workload in sys.argv[1:]:
 """
 
 
-def traces(hash_seed):
+def traces(workloads, hash_seed):
     """Return the trace of each workload, from a child process with this PYTHONHASHSEED."""
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path)}
-    command = [sys.executable, "-c", TRACES, *sorted(WORKLOADS)]
+    command = [sys.executable, "-c", TRACES, *workloads]
     process = subprocess.run(command, env=environment, capture_output=True, check=True)
     return process.stdout.split(b"END\n")[:-1]
 
 
-def test_history_does_not_depend_on_the_hash_seed():
-    for workload, first, second in zip(sorted(WORKLOADS), traces("1"), traces("2"), strict=True):
+@pytest.mark.parametrize(
+    "workloads",
+    [
+        pytest.param(TRACED_ALWAYS, id="some"),
+        pytest.param(sorted(WORKLOADS.keys() - TRACED_ALWAYS), id="others", marks=pytest.mark.long),
+    ],
+)
+def test_history_does_not_depend_on_the_hash_seed(workloads):
+    for workload, first, second in zip(workloads, traces(workloads, "1"), traces(workloads, "2"), strict=True):
         assert first == second, f"the traces of {workload} differ"
         assert b"committed=" in first
         assert first.count(b" \xe2\x86\x92 ") > 500, "the trace contains the messages"

@@ -119,8 +119,9 @@ def test_frames_in_flight_are_lost_with_their_connection() -> None:
     world.network.fault_probabilities[REORDERED] = 1.0
     send(first, *range(20), kind=FrameKind.RAFT)
     world.run(0.1)
-    early = len(second.frames())
     first.emit(dials=[(2, "n2")])
+    assert world.run(1, lambda: second.disconnect_count() == 1)
+    early = len(second.frames())
     world.run(5)
     assert len(second.frames()) == early < 20
     assert (first.disconnect_count(), second.disconnect_count()) == (1, 1), "a newer connection replaced the older one"

@@ -1,6 +1,6 @@
 """The built-in SQL functions.
 
-registry.py       the entry that describes a function, and its overloads
+registry.py       the entries that describe functions, and their signatures
 builtin.py        the list of the entries of Argosy's dialect
 limits.py         the limit on the size of a result
 scalar.py         the basic scalar functions
@@ -11,7 +11,9 @@ arithmetic.py     range-checked arithmetic
 exact.py          decimal arithmetic for literals such as 0.07
 date_time.py      extraction, truncation and formatting of dates and timestamps
 environment.py    the clock and the randomness of a statement
-aggregate.py      aggregate functions and their result types
+aggregate.py      aggregate functions
+windows.py        the ranking and value functions of windows
+session.py        the functions that use a sequence or the session
 accumulators.py   the base class of aggregates, and those that keep their input
 statistics.py     regressions and percentiles
 """

@@ -1,4 +1,4 @@
-"""Aggregate functions and their result types.
+"""The aggregate functions.
 
 An accumulator holds the state of one aggregate for one group. It receives values in batches, with NULLs already
 removed.
@@ -13,16 +13,17 @@ from functools import partial, reduce
 from typing import Any
 
 from argosy.sql.base import json_text
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
 from argosy.sql.base.interval import Interval, add_intervals, scale
-from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
 from argosy.sql.functions.accumulators import ArrayCollector, Collector, ordered
 from argosy.sql.functions.accumulators import Count as Count
-from argosy.sql.functions.library.json_values import STYLES, assemble
+from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.limits import check_length, check_text_length
-from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, REGRESSIONS, Regression, median
+from argosy.sql.functions.registry import Aggregate, by_name
+from argosy.sql.functions.statistics import PERCENTILES, REGRESSIONS, Regression, median, mode
 
 
 class Sum(Count):
@@ -85,6 +86,22 @@ class Total(Sum):
     def result(self) -> Any:
         """Return the sum."""
         return check_real(float(self.total or 0))
+
+
+class WideSum(Count):
+    """The sum of bigint values, which is a NUMERIC."""
+
+    def __init__(self) -> None:
+        self.total = None
+
+    def update(self, values: list[Any]) -> None:
+        """Add a batch of non-NULL values."""
+        if values:
+            self.total = sum(values, self.total or 0)
+
+    def result(self) -> Any:
+        """Return the sum, or None if there were no values."""
+        return None if self.total is None else Decimal(self.total)
 
 
 class Bitwise(Count):
@@ -207,41 +224,80 @@ def _json_collector(style: str, brackets: str) -> Count:
     return Collector(finish, brackets if style == "sqlite" else None)
 
 
-# The style (sql_lite_frontend/functions/library/json_values.py) of each JSON aggregate.
-JSON_ARRAY_AGGREGATES = {"json_agg": "json", "jsonb_agg": "jsonb", "json_group_array": "sqlite"}
-JSON_OBJECT_AGGREGATES = {"json_object_agg": "json", "jsonb_object_agg": "jsonb", "json_group_object": "sqlite"}
-AGGREGATES: dict[str, Callable[..., Count]] = {
-    "count": Count,
-    "sum": Sum,
-    "avg": Average,
-    "min": Min,
-    "max": Max,
-    "any_value": Min,
-    "bool_and": Min,
-    "bool_or": Max,
-    "group_concat": StringAgg,
-    "string_agg": StringAgg,
-    "stddev": lambda: Variance(False, True),
-    "stddev_pop": lambda: Variance(True, True),
-    "variance": lambda: Variance(False, False),
-    "var_pop": lambda: Variance(True, False),
-    "stddev_samp": lambda: Variance(False, True),
-    "var_samp": lambda: Variance(False, False),
-    "every": Min,
-    "total": Total,
-    "median": median,
-    "bit_and": partial(Bitwise, operator.and_),
-    "bit_or": partial(Bitwise, operator.or_),
-    "bit_xor": partial(Bitwise, operator.xor),
-    **{name: partial(Regression, statistic) for name, statistic in REGRESSIONS.items()},
-    **ORDERED_SET_AGGREGATES,
-    **{name: partial(_json_collector, style, "[]") for name, style in JSON_ARRAY_AGGREGATES.items()},
-    **{name: partial(_json_collector, style, "{}") for name, style in JSON_OBJECT_AGGREGATES.items()},
-}
-# PostgreSQL's `array_agg` of scalars and of arrays.
-ARRAY_AGGREGATES = {"array_agg": partial(ArrayCollector, False), "array_stack": partial(ArrayCollector, True)}
+def _json(name: str, result: str, style: str, brackets: str) -> Aggregate:
+    """Return the entry of a JSON aggregate. sql_lite_frontend/functions/library/json_values.py defines the styles."""
+    combiner, arguments = ("json_element", "anyelement") if brackets == "[]" else ("json_member", "any any")
+    postgres, make = "" if style == "sqlite" else f"{arguments} -> {result}", partial(_json_collector, style, brackets)
+    return Aggregate(name, f"anyelement -> {result}", make, postgres=postgres, combiner=combiner)
+
+
+def _spread(names: str, population: bool, stddev: bool) -> Aggregate:
+    postgres = "int2/int4/int8/numeric -> numeric, float4/float8 -> float8"
+    return Aggregate(names, _TO_REAL, partial(Variance, population, stddev), postgres=postgres)
+
+
+def _bitwise(name: str, combine: Callable[[int, int], int]) -> Aggregate:
+    make = partial(Bitwise, combine)
+    return Aggregate(name, "int8 -> int8", make, postgres="int2/int4/int8 -> same", pushdown=(name,))
+
+
 WIDE_SUM = "wide sum"  # the name in a plan of a sum of INTEGER values that is a NUMERIC
-STRING_AGGREGATES = ("group_concat", "string_agg")  # aggregates that take a separator
+_TO_REAL, _TO_SAME = "int8/exact/numeric/float8 -> float8", "anyelement -> same"
+FUNCTIONS = (
+    Aggregate("count", "any -> int8", Count, pushdown=("count",)),
+    Aggregate(
+        "sum", "int8/exact/numeric/float8/interval -> same", Sum, pushdown=("sum",),
+        postgres="int2/int4 -> int8, int8 -> numeric, numeric/float4/float8/interval -> same",
+    ),
+    Aggregate(
+        "avg", "int8/float8 -> float8, exact/numeric/interval -> same", Average, pushdown=("sum", "count"),
+        postgres="int2/int4/int8/numeric -> numeric, float4/float8 -> float8, interval -> same",
+    ),
+    Aggregate("total", _TO_REAL, Total, postgres="", pushdown=("sum",)),
+    Aggregate("min", _TO_SAME, Min, pushdown=("min",)),
+    Aggregate("max", _TO_SAME, Max, pushdown=("max",)),
+    Aggregate("any_value", _TO_SAME, Min),
+    Aggregate("bool_and every", "bool -> bool", Min, pushdown=("min",)),
+    Aggregate("bool_or", "bool -> bool", Max, pushdown=("max",)),
+    _bitwise("bit_and", operator.and_),
+    _bitwise("bit_or", operator.or_),
+    _bitwise("bit_xor", operator.xor),
+    Aggregate("group_concat", "any -> text", StringAgg, postgres="", has_separator=True),
+    Aggregate(
+        "string_agg", "any -> text", StringAgg, postgres="text text -> text, bytea bytea -> bytea", has_separator=True
+    ),
+    _spread("stddev stddev_samp", False, True),
+    _spread("stddev_pop", True, True),
+    _spread("variance var_samp", False, False),
+    _spread("var_pop", True, False),
+    Aggregate("median", _TO_REAL, median, postgres=""),
+    *(
+        Aggregate(name, _TO_REAL, partial(Regression, each), postgres="float8 float8 -> float8", combiner="pair")
+        for name, each in REGRESSIONS.items()
+    ),
+    Aggregate("mode", _TO_SAME, mode, within_group=True),
+    Aggregate(
+        "percentile_cont", _TO_REAL, partial(Collector, PERCENTILES["percentile_cont"]), within_group=True,
+        postgres="float8 float8/interval -> same",
+    ),
+    Aggregate(
+        "percentile_disc", _TO_SAME, partial(Collector, PERCENTILES["percentile_disc"]), within_group=True,
+        postgres="float8 anyelement -> same",
+    ),
+    _json("json_agg", "json", "json", "[]"),
+    _json("jsonb_agg", "jsonb", "jsonb", "[]"),
+    _json("json_group_array", "json", "sqlite", "[]"),
+    _json("json_object_agg", "json", "json", "{}"),
+    _json("jsonb_object_agg", "jsonb", "jsonb", "{}"),
+    _json("json_group_object", "json", "sqlite", "{}"),
+    Aggregate("array_agg", "", partial(ArrayCollector, False), postgres="anyelement -> anyarray"),
+)  # fmt: skip
+AGGREGATES = by_name(FUNCTIONS, Dialect.ARGOSY)  # The parsers of both dialects know these names.
+# Plans also name PostgreSQL's `array_agg` of arrays, and its sum of bigint values.
+PLANNED_AGGREGATES = by_name(FUNCTIONS) | {
+    "array_stack": Aggregate("", "", partial(ArrayCollector, True)),
+    WIDE_SUM: Aggregate("", "", WideSum, pushdown=("sum",)),
+}
 
 
 def accumulator_factory(
@@ -256,30 +312,8 @@ def accumulator_factory(
     A string aggregate without a constant `separator` takes pairs of a value and its separator. With `order`, the input
     also has sort keys, as `ordered` describes. `accumulator` replaces the one that `name` stands for.
     """
-    plain: Callable[..., Any] = accumulator or ARRAY_AGGREGATES.get(name) or AGGREGATES[name]
-    if name in STRING_AGGREGATES and accumulator is None:
+    plain: Callable[..., Any] = accumulator or PLANNED_AGGREGATES[name].make
+    if accumulator is None and PLANNED_AGGREGATES[name].has_separator:
         plain = partial(Collector, _join_with_separators) if separator is None else partial(plain, separator)
     make: Callable[[], Any] = (lambda: DistinctAggregate(plain())) if distinct else plain
     return partial(ordered, make, order) if order else make
-
-
-def aggregate_type(name: str, argument: Type) -> Type | None:
-    """Return the result type of an aggregate, or None if it does not accept the argument type."""
-    if name == "count":
-        return Type.INTEGER
-    picks_one = name in ("min", "max", "any_value", "mode", "percentile_disc")
-    if picks_one or (name in ("sum", "avg") and argument is Type.INTERVAL):
-        return argument
-    if (style := JSON_ARRAY_AGGREGATES.get(name) or JSON_OBJECT_AGGREGATES.get(name)) is not None:
-        return STYLES[style][0]
-    if name.startswith("bit_"):
-        return Type.INTEGER if argument in (Type.INTEGER, Type.NULL) else None
-    if name in STRING_AGGREGATES:
-        return Type.TEXT
-    if name in ("bool_and", "bool_or", "every"):
-        return Type.BOOLEAN if argument in (Type.BOOLEAN, Type.NULL) else None
-    if argument not in (*NUMBER_TYPES, Type.NULL):
-        return None
-    if name == "avg":
-        return argument if argument in (Type.EXACT_REAL, Type.NUMERIC) else Type.REAL
-    return argument if name == "sum" else Type.REAL

@@ -1,18 +1,21 @@
-"""The entry that describes a built-in function or operator, and the overloads that it stands for.
+"""The entries that describe the built-in functions and operators, and the signatures that they stand for.
 
 A module lists its entries in `FUNCTIONS`. Each dialect collects those lists in its registry, together with the
 functions whose types a signature cannot describe (sql_lite_frontend/planner/binding/registry.py).
 """
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import KW_ONLY, dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from itertools import product
-from typing import Any, Literal, TypeVar
+from typing import Literal, TypeVar
 
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
+from argosy.sql.functions.accumulators import Count
 
 T = TypeVar("T")
 Context = Literal["", "zone", "environment", "session"]
@@ -36,7 +39,7 @@ class Function:
     names: str
     arguments: str
     result: str
-    compute: Callable[..., Any]
+    compute: Callable[..., Value]
     _: KW_ONLY
     strict: bool = True  # The result is NULL if an argument is NULL.
     nullable: bool = False  # The result can also be NULL otherwise.
@@ -56,12 +59,19 @@ class Function:
 
     def overloads(self) -> Iterator["Overload"]:
         """Yield an overload for each list of argument types."""
-        words = [each.removesuffix("?").split("/") for each in self.arguments.removesuffix("...").split()]
-        for count in range(len(words) - self.arguments.count("?"), len(words) + 1):
-            for names in product(*words[:count]):
-                result, *arguments = (_OWN_TYPES.get(each) or named_type(each) for each in (self.result, *names))
-                storage_types = tuple(each.type or Type.NULL for each in arguments)
-                yield Overload(self, tuple(arguments), result, storage_types, result.type or Type.NULL)
+        for arguments in _argument_lists(self.arguments):
+            result, storage_types = _type(self.result), tuple(each.type or Type.NULL for each in arguments)
+            yield Overload(self, arguments, result, storage_types, result.type or Type.NULL)
+
+
+def _type(name: str) -> PgType:
+    return _OWN_TYPES.get(name) or named_type(name)
+
+
+def _argument_lists(arguments: str) -> Iterator[tuple[PgType, ...]]:
+    choices = [list(map(_type, each.removesuffix("?").split("/"))) for each in arguments.removesuffix("...").split()]
+    for count in range(len(choices) - arguments.count("?"), len(choices) + 1):
+        yield from product(*choices[:count])
 
 
 in_argosy = partial(Function, (Dialect.ARGOSY,))
@@ -98,3 +108,79 @@ def overloads_by_name(dialect: Dialect, functions: Iterable[Function]) -> dict[s
         for name in function.names.split() if dialect in function.dialects else ():
             found.setdefault(name, []).extend(function.overloads())
     return found
+
+
+Signature = tuple[tuple[PgType, ...], PgType]
+
+
+@dataclass(frozen=True)
+class Planned:
+    """A function whose calls the planner treats in a way of its own. Its subclass says how.
+
+    `argosy` holds its signatures in that dialect, as in `int8 int4? -> text, float8/interval -> same`. The arguments
+    are as in a `Function`, `anyelement` is any type, and `same` is the type of the last argument. `postgres` holds
+    those of the other dialect if they differ. A dialect without signatures does not have the function.
+    """
+
+    names: str
+    argosy: str
+    _: KW_ONLY
+    postgres: str | None = None
+    volatile: bool = False  # Each call has an effect.
+
+    @cached_property
+    def signatures(self) -> dict[Dialect, list[Signature]]:
+        """The argument types and the result type of each overload, by dialect."""
+        texts = {Dialect.ARGOSY: self.argosy, Dialect.POSTGRES: self.argosy if self.postgres is None else self.postgres}
+        return {
+            dialect: [
+                (types, types[-1] if result == "same" else _type(result))
+                for arguments, result in re.findall(r"([^,]*)-> ([^,]+)", text)
+                for types in _argument_lists(arguments)
+            ]
+            for dialect, text in texts.items()
+        }
+
+
+@dataclass(frozen=True)
+class Aggregate(Planned):
+    """An aggregate function. `make` returns the accumulator of one group.
+
+    An accumulator has one input, whose type is the argument of the signatures of Argosy's dialect.
+    """
+
+    make: Callable[..., Count]
+    _: KW_ONLY
+    pushdown: tuple[str, ...] = ()  # the partial aggregates from which it is computed, if ranges compute those
+    combiner: str = ""  # the internal function that makes the input from the arguments
+    has_separator: bool = False  # `make` takes the second argument.
+    within_group: bool = False  # It is called with WITHIN GROUP.
+
+    def result_type(self, argument: Type) -> Type | None:
+        """Return the result type in Argosy's dialect, or None if the function does not accept the argument's type."""
+        for (expected,), result in self.signatures[Dialect.ARGOSY]:
+            if expected.type in (None, argument) or argument is Type.NULL:
+                return argument if result is expected and "same" in self.argosy else result.type
+        return None
+
+
+@dataclass(frozen=True)
+class SessionFunction(Planned):
+    """A function that the method of `SessionCalls` with its name implements, because it may wait for the cluster."""
+
+    _: KW_ONLY
+    nullable: bool = False
+    stable: bool = False  # It has one value throughout a statement, so it can narrow a scan.
+
+    @property
+    def argument_types(self) -> tuple[Type, ...]:
+        """The storage types of all arguments, including the optional ones."""
+        return tuple(each.type or Type.NULL for each in self.signatures[Dialect.ARGOSY][-1][0])
+
+
+P = TypeVar("P", bound=Planned)
+
+
+def by_name(entries: Iterable[P], dialect: Dialect | None = None) -> dict[str, P]:
+    """Return the entries under each of their names. With `dialect`, return only those that it has."""
+    return {name: each for each in entries if not dialect or each.signatures[dialect] for name in each.names.split()}

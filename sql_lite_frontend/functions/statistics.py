@@ -3,7 +3,6 @@
 import math
 from collections import Counter
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
@@ -76,10 +75,11 @@ PERCENTILES: dict[str, Callable[[list[Any]], Any]] = {
     "percentile_cont": lambda pairs: _interpolate([each for each, _ in pairs], _fraction(pairs)),
     "percentile_disc": _discrete,
 }
-ORDERED_SET_AGGREGATES: dict[str, Callable[[], Count]] = {
-    **{name: partial(Collector, finish) for name, finish in PERCENTILES.items()},
-    "mode": lambda: Collector(lambda values: Counter(values).most_common(1)[0][0]),
-}
+
+
+def mode() -> Count:
+    """Return an accumulator for MODE."""
+    return Collector(lambda values: Counter(values).most_common(1)[0][0])
 
 
 def median() -> Count:

@@ -10,7 +10,6 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import check_args, exp, location_of, unsupported
 from argosy.sql.parser.query.lowering import (
@@ -53,6 +52,10 @@ def convert_cast(convert: Convert, parsed: Any) -> ast.Cast | ast.Call:
     return ast.Call("fit", (cast, *sizes), location)
 
 
+def _is_within_group(name: str) -> bool:
+    return name in AGGREGATES and AGGREGATES[name].within_group
+
+
 def convert_call(convert: Convert, parsed: Any) -> ast.Call:
     """Convert a function call, with any DISTINCT and ORDER BY among its arguments."""
     check_args(parsed, "a function call", "this", "expressions")
@@ -74,7 +77,7 @@ def convert_call(convert: Convert, parsed: Any) -> ast.Call:
     if distinct:
         check_args(arguments[0], "DISTINCT", "expressions")
         arguments = list(arguments[0].expressions)
-    if name in ORDERED_SET_AGGREGATES and not isinstance(parsed.parent, exp.WithinGroup):
+    if _is_within_group(name) and not isinstance(parsed.parent, exp.WithinGroup):
         raise SqlError("42601", f"{name} requires WITHIN GROUP (ORDER BY …)", location)
     values = tuple(map(convert, arguments))[:: -1 if parsed.meta.get("reversed") else 1]
     return ast.Call(
@@ -108,7 +111,7 @@ def _named_arguments(convert: Convert, arguments: list[Any], location: int) -> t
 def convert_within_group(convert: Convert, parsed: Any) -> ast.Call:
     """Convert `percentile_cont(fraction) WITHIN GROUP (ORDER BY x)` to an ordered aggregate of (x, fraction)."""
     call, order = convert(parsed.this), _order_by(convert, parsed.expression)
-    if not isinstance(call, ast.Call) or call.name not in ORDERED_SET_AGGREGATES:
+    if not isinstance(call, ast.Call) or not _is_within_group(call.name):
         raise unsupported(parsed, "WITHIN GROUP after this function")
     return within_group(call, order)
 

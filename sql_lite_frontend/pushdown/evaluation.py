@@ -14,7 +14,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import Rows, compile_non_null_values, compile_projection
-from argosy.sql.functions.aggregate import AGGREGATES, Count, Sum
+from argosy.sql.functions.accumulators import Count
+from argosy.sql.functions.aggregate import AGGREGATES, Sum
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.program import GROUPS_MAX, PATTERN_CHARS_MAX, SINGLE, Program, decode_program
 from argosy.sql.pushdown.values import STRING_TYPES, decode_arguments, encode_rows
@@ -60,7 +61,7 @@ class CompiledProgram:
         self.project = None if checked.outputs == fields else compile_projection(checked.outputs, fields)
         self.inputs = [None if each is None else compile_non_null_values(each, fields) for _, each in aggregates]
         self.factories: list[Callable[[], Count]] = [
-            _RealSum if name == "sum" and each is not None and each.type is Type.REAL else AGGREGATES[name]
+            _RealSum if name == "sum" and each is not None and each.type is Type.REAL else AGGREGATES[name].make
             for name, each in aggregates
         ]
         self.default_bytes = max((sum(map(len, each.missing)) for each in program.older), default=0)

@@ -17,6 +17,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
@@ -228,12 +229,5 @@ class SessionCalls:
 _FUNCTIONS: dict[str, Callable[..., Value]] = {
     "system_table": lambda calls, *name: calls.system.table(*name),
     "system_function": lambda calls, *call: calls.system.call(*call),
-    "nextval": SessionCalls.nextval,
-    "setval": SessionCalls.setval,
-    "currval": SessionCalls.currval,
-    "lastval": SessionCalls.lastval,
-    "last_insert_rowid": SessionCalls.last_insert_rowid,
-    "pg_get_serial_sequence": SessionCalls.pg_get_serial_sequence,
-    "set_config": SessionCalls.set_config,
-    "current_setting": SessionCalls.current_setting,
+    **{name: getattr(SessionCalls, name) for name in SESSION_FUNCTIONS},
 }

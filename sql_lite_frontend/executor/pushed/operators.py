@@ -16,7 +16,8 @@ from argosy.sql.executor.pushed.translation import PARTIAL_AGGREGATES, Pushdown,
 from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan, page_sizes
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection, compile_values
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.functions.aggregate import Average, Count
+from argosy.sql.functions.accumulators import Count
+from argosy.sql.functions.aggregate import Average
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.values import decode_rows, encode_arguments
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder

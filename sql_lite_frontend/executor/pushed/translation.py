@@ -7,7 +7,7 @@ from itertools import takewhile
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.functions.aggregate import WIDE_SUM
+from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation, program_name
@@ -30,15 +30,7 @@ from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import Declined
 
 # The partial aggregates from which each aggregate is computed.
-PARTIAL_AGGREGATES = {
-    **{name: (name,) for name in ("count", "sum", "min", "max", "bit_and", "bit_or", "bit_xor")},
-    "avg": ("sum", "count"),
-    "total": ("sum",),
-    WIDE_SUM: ("sum",),
-    "bool_and": ("min",),
-    "every": ("min",),
-    "bool_or": ("max",),
-}
+PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
 Partial = tuple[str, Expression | None]  # the name and the input of a partial aggregate
 
 

@@ -2,7 +2,6 @@
 
 operator.py     collects each partition of the sorted input and appends the results to its rows
 frames.py       peer groups and the bounds of each row's frame
-functions.py    ranking and value functions
 aggregates.py   aggregates over frames
 
 A function is a generator with one result per row of the partition. It reads rows by position and holds little else, so

@@ -6,22 +6,12 @@ Neither bound of a frame ever moves backwards from one row to the next, so all f
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, count, islice, repeat
-from typing import Protocol
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.nodes import Field
+from argosy.sql.functions.windows import Extent, IndexedRows
 from argosy.sql.planner import plan
-
-Extent = tuple[int, int]  # the positions from the first up to but excluding the second
-
-
-class IndexedRows(Protocol):
-    """Rows that can be read by position."""
-
-    def __len__(self) -> int: ...
-
-    def __getitem__(self, position: int, /) -> Row: ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,9 +11,9 @@ from argosy.sql.base.rows import Row, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.spool import Spool
 from argosy.sql.executor.window.aggregates import BUSY, FrameAggregate
-from argosy.sql.executor.window.frames import IndexedRows, Partition
-from argosy.sql.executor.window.functions import WINDOW_FUNCTIONS
+from argosy.sql.executor.window.frames import Partition, frame_parts
 from argosy.sql.expression.compiler import Rows
+from argosy.sql.functions.windows import WINDOW_FUNCTIONS, Call, IndexedRows
 from argosy.sql.planner import plan
 
 
@@ -54,8 +54,8 @@ def _key_function(positions: Sequence[int]) -> Callable[[Row], Value]:
 def _compile_call(call: plan.WindowCall, node: plan.Window) -> Callable[[Partition], Iterator[Value]]:
     if call.aggregate is not None:
         return FrameAggregate(call.aggregate, call.frame, node.source.fields)
-    function = WINDOW_FUNCTIONS[call.name]
-    return lambda partition: function(partition, call)
+    compute, positions = WINDOW_FUNCTIONS[call.name].compute, tuple(map(node.source.fields.index, call.arguments))
+    return lambda partition: compute(partition, Call(positions, frame_parts(partition, call.frame)))
 
 
 class WindowOperator:

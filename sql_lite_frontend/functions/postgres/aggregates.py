@@ -23,22 +23,6 @@ _EXACT = Context(prec=5 * NUMERIC_PLACES_MAX)
 _ROOT = Context(prec=80, rounding=ROUND_HALF_UP)
 
 
-class WideSum(Count):
-    """The sum of bigint values, which is a NUMERIC."""
-
-    def __init__(self) -> None:
-        self.total = None
-
-    def update(self, values: list[Any]) -> None:
-        """Add a batch of non-NULL values."""
-        if values:
-            self.total = sum(values, self.total or 0)
-
-    def result(self) -> Any:
-        """Return the sum, or None if there were no values."""
-        return None if self.total is None else Decimal(self.total)
-
-
 class ExactAverage(Count):
     """The average of integers or NUMERIC values."""
 

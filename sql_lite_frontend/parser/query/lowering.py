@@ -8,8 +8,7 @@ from dataclasses import replace
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.functions.aggregate import JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES
-from argosy.sql.functions.statistics import REGRESSIONS
+from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 
 # Internal operator names of `ast.Call`, which users must not be able to call as functions.
@@ -64,13 +63,9 @@ def single_input(
     name: str, arguments: tuple[ast.Expression, ...], location: int, dialect: Dialect
 ) -> tuple[ast.Expression, ...]:
     """Return the arguments of a call, combined into one if it is an aggregate that needs that. Raises 42883."""
-    if name in JSON_ARRAY_AGGREGATES:
-        combiner, count = "json_element", 1
-    elif name in JSON_OBJECT_AGGREGATES or name in REGRESSIONS:
-        combiner, count = "pair" if name in REGRESSIONS else "json_member", 2
-    else:
+    if name not in AGGREGATES or not (combiner := AGGREGATES[name].combiner):
         return arguments
-    if len(arguments) != count:
+    if len(arguments) != (1 if combiner == "json_element" else 2):
         raise SqlError("42883", f"wrong number of arguments for aggregate function {name}", location)
     return (ast.Call(combiner, arguments, location, dialect=dialect),)
 

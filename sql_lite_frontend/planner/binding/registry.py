@@ -1,7 +1,8 @@
 """The registry of a dialect's functions and operators.
 
 An entry is a `Function` if signatures describe its types (sql_lite_frontend/functions/registry.py), and otherwise a
-`Form`. Binding, `pg_proc`, the shell's list of functions and its completion all read the registry.
+`Form`. Aggregates, window functions and session functions are `Planned`. Binding, `pg_proc`, the shell's list of
+functions and its completion all read the registry.
 """
 
 from collections.abc import Callable, Sequence
@@ -9,8 +10,8 @@ from dataclasses import dataclass
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.expression.nodes import Expression
-from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.registry import Function, overloads_by_name
+from argosy.sql.functions import aggregate, session, windows
+from argosy.sql.functions.registry import Function, by_name, overloads_by_name
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.plan import SetCall
 
@@ -44,6 +45,7 @@ class Registry:
 
     def __init__(self, dialect: Dialect, entries: Sequence[Function | Form]) -> None:
         self.overloads = overloads_by_name(dialect, (each for each in entries if isinstance(each, Function)))
+        self.planned = by_name((*aggregate.FUNCTIONS, *windows.FUNCTIONS, *session.FUNCTIONS), dialect)
         self.forms: dict[str, list[Form]] = {}
         for entry in (each for each in entries if isinstance(each, Form)):
             for name in entry.names:
@@ -65,9 +67,11 @@ class Registry:
 
     def is_volatile(self, name: str) -> bool:
         """Return whether a call with this name can have an effect, or a new result each time."""
-        return any(each.volatile for each in self._entries(name))
+        return any(each.volatile for each in self._entries(name)) or (
+            name in self.planned and self.planned[name].volatile
+        )
 
     def public_names(self) -> list[str]:
-        """Return the sorted names of the functions that users call, including the aggregates."""
+        """Return the sorted names of the functions that users call."""
         names = (name for name in {*self.overloads, *self.forms} if not any(e.internal for e in self._entries(name)))
-        return sorted({*AGGREGATES, *filter(str.isidentifier, names)})
+        return sorted({*self.planned, *filter(str.isidentifier, names)})

@@ -11,20 +11,20 @@ from typing import Any
 
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import named_type
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_volatile, walk
 from argosy.sql.functions.accumulators import Collector
-from argosy.sql.functions.aggregate import JSON_ARRAY_AGGREGATES, JSON_OBJECT_AGGREGATES, WIDE_SUM
+from argosy.sql.functions.aggregate import AGGREGATES, WIDE_SUM
 from argosy.sql.functions.postgres.aggregates import (
     ExactAverage,
     ExactVariance,
-    WideSum,
     for_each_fraction,
     interpolate_intervals,
     join_bytes,
     join_members,
 )
-from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES, PERCENTILES, REGRESSIONS
+from argosy.sql.functions.statistics import PERCENTILES, REGRESSIONS
 from argosy.sql.planner.binding.coercion import strict, to_client_type
 from argosy.sql.planner.binding.registry import Arguments
 from argosy.sql.planner.binding.site import Site
@@ -81,9 +81,9 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
         result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
         declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
         return register(name, value, result.info._replace(declared=declared))
-    if (style := JSON_ARRAY_AGGREGATES.get(name) or JSON_OBJECT_AGGREGATES.get(name)) in ("json", "jsonb"):
+    if name.startswith("json") and (signatures := AGGREGATES[name].signatures[Dialect.POSTGRES]):
         make = partial(Collector, join_members) if name == "json_object_agg" else None
-        return register(name, value, named_type(str(style)).info, accumulator=make)
+        return register(name, value, signatures[0][1].info, accumulator=make)
     if name in ("sum", "avg") and value.type in (Type.INTERVAL, Type.TIME):
         return register(name, implicit(value, named_type("interval"), site), named_type("interval").info)
     return _bind_numeric(value, register, site) if value.type in NUMBER_TYPES else None
@@ -125,7 +125,7 @@ def _bind_numeric(value: Expression, register: Register, site: Site) -> Expressi
         return register(
             f"exact {name}", bare(value), _NUMERIC.info, accumulator=partial(ExactVariance, *_SPREADS[name])
         )
-    is_known = name in ("avg", *_SPREADS, *REGRESSIONS, *ORDERED_SET_AGGREGATES)
+    is_known = name in ("avg", *_SPREADS, *REGRESSIONS, "percentile_cont")
     return register(name, bare(value), _FLOAT8.info) if is_known else None
 
 
@@ -134,7 +134,7 @@ def _sum(value: Expression, register: Register, site: Site) -> Expression:
     if kind.name == "float4":
         return coerce(register("sum", bare(value), _FLOAT8.info), kind.info, Mode.EXPLICIT, site)
     if kind is _INT8:
-        return register(WIDE_SUM, bare(value), _NUMERIC.info, accumulator=WideSum)
+        return register(WIDE_SUM, bare(value), _NUMERIC.info)
     return register("sum", bare(value), (_INT8 if value.type is Type.INTEGER else kind).info)
 
 

@@ -11,10 +11,12 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.postgres.conversions import find_conversion
 from argosy.sql.functions.postgres.overloads import ANY, Candidate, Types, best_overloads
+from argosy.sql.functions.registry import by_name
+from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.binding.session import SESSION_FUNCTIONS, bind_session_function
+from argosy.sql.planner.binding.session import bind_session_function
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.postgres.casts import coerce, implicit, is_untyped, resolve_unknown, type_of
 
@@ -69,10 +71,10 @@ def bind_overloaded(args: Arguments, site: Site) -> Expression | None:
 
 
 def _session_function(args: Arguments, site: Site) -> Expression | None:
-    signature = SESSION_FUNCTIONS[site.name]
-    if (bound := bind_overloaded(args, site)) is not None or len(args) > len(signature.arguments):
+    types = SESSION_FUNCTIONS[site.name].argument_types
+    if (bound := bind_overloaded(args, site)) is not None or len(args) > len(types):
         return bound
-    targets = map(TypeInfo, signature.arguments)
+    targets = map(TypeInfo, types)
     values = tuple(coerce(each, target, Mode.ASSIGNMENT, site) for each, target in zip(args, targets, strict=False))
     return bind_session_function(values, site)
 
@@ -101,8 +103,4 @@ def _call_error(state: str, problem: str, args: Arguments, site: Site) -> SqlErr
     return SqlError(state, message, site.location, "check the name and the arguments; explicit casts may be needed")
 
 
-FUNCTIONS = tuple(
-    form(_session_function, name, volatile=each.has_effect)
-    for name, each in SESSION_FUNCTIONS.items()
-    if name != "last_insert_rowid"
-)
+FUNCTIONS = (form(_session_function, *by_name(SESSION_FUNCTIONS.values(), Dialect.POSTGRES)),)

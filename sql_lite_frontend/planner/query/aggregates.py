@@ -7,7 +7,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.functions.aggregate import STRING_AGGREGATES, aggregate_type
+from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, ordered_input, strict
@@ -34,7 +34,8 @@ class AggregateBinder:
 
     def bind_by_storage_type(self, node: ast.Call) -> Expression | None:
         """Bind an aggregate whose result depends only on the storage type of its argument."""
-        if len(node.arguments) != 1 + (node.name in STRING_AGGREGATES and len(node.arguments) > 1):
+        function = AGGREGATES[node.name]
+        if len(node.arguments) != 1 + (function.has_separator and len(node.arguments) > 1):
             if node.name in ("min", "max") and node.arguments:
                 return None  # With several arguments, these mean LEAST and GREATEST.
             raise SqlError("42883", f"wrong number of arguments for aggregate function {node.name}", node.location)
@@ -46,9 +47,9 @@ class AggregateBinder:
                 )
             return self.aggregates.setdefault(plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False))
         argument = self.row_binder.bind(inner)
-        if argument.type is Type.ANY and aggregate_type(node.name, Type.ANY) is None:
+        if argument.type is Type.ANY and function.result_type(Type.ANY) is None:
             argument = cast(argument, Type.REAL, node.location)
-        kind = aggregate_type(node.name, argument.type)
+        kind = function.result_type(argument.type)
         if kind is None:
             raise SqlError(
                 "42883",
@@ -58,7 +59,7 @@ class AggregateBinder:
             )
         declared = argument.declared if node.name in ("min", "max") else None
         separator = None
-        if node.name in STRING_AGGREGATES:
+        if function.has_separator:
             argument, separator = self._with_separator(cast(argument, Type.TEXT, node.location), rest, node.location)
         return self.register(node, node.name, argument, TypeInfo(kind, True, declared), separator)
 

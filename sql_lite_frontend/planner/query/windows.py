@@ -14,6 +14,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field
+from argosy.sql.functions.windows import WINDOW_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
@@ -26,17 +27,6 @@ from argosy.sql.planner.subquery import ClauseBinder
 
 WindowKey = tuple[tuple[Field, ...], tuple[plan.SortKey, ...]]
 DEFAULT_FRAME = ast.Frame("range", ast.FrameBound(-1), ast.FrameBound(0))
-RANK_TYPES = {
-    **dict.fromkeys(("row_number", "rank", "dense_rank"), Type.INTEGER),
-    **dict.fromkeys(("percent_rank", "cume_dist"), Type.REAL),
-}
-# The least and the most arguments of each function.
-ARGUMENT_COUNTS = {
-    **dict.fromkeys(RANK_TYPES, (0, 0)),
-    **dict.fromkeys(("ntile", "first_value", "last_value"), (1, 1)),
-    **dict.fromkeys(("lag", "lead"), (1, 3)),
-    "nth_value": (2, 2),
-}
 
 
 class WindowPlanner:
@@ -68,7 +58,7 @@ class WindowPlanner:
 
     def bind(self, node: Any) -> Expression | None:
         """Register a window call and return its result. Returns None for any other node."""
-        if isinstance(node, ast.Call) and node.name in ARGUMENT_COUNTS:
+        if isinstance(node, ast.Call) and node.name in WINDOW_FUNCTIONS:
             hint = f"write {node.name}(…) OVER (ORDER BY …)"
             raise SqlError("42809", f"window function {node.name} requires OVER", node.location, hint)
         if not isinstance(node, ast.WindowCall) or not self.allowed:
@@ -82,7 +72,7 @@ class WindowPlanner:
             for key, each in zip(keys, window.order_by, strict=True)
         )
         frame = self._bind_frame(window, keys)
-        if node.call.name in ARGUMENT_COUNTS:
+        if node.call.name in WINDOW_FUNCTIONS:
             call, field = self._bind_call(node.call, frame)
             calls = {call: field}
             result: Expression = field
@@ -170,8 +160,8 @@ class WindowPlanner:
 
     def _bind_call(self, call: ast.Call, frame: plan.Frame) -> tuple[plan.WindowCall, Field]:
         name = call.name
-        least, most = ARGUMENT_COUNTS[name]
-        if not least <= len(call.arguments) <= most:
+        results = {len(types): result for types, result in WINDOW_FUNCTIONS[name].signatures[call.dialect]}
+        if len(call.arguments) not in results:
             raise SqlError("42883", f"wrong number of arguments for window function {name}", call.location)
         if call != ast.Call(name, call.arguments, call.location, dialect=call.dialect):
             raise SqlError(
@@ -179,8 +169,8 @@ class WindowPlanner:
             )
         values = [self._bind_value(each) for each in call.arguments]
         rules, site = rules_of(call.dialect), self._context.site(name, call.location)
-        if name in RANK_TYPES:
-            return plan.WindowCall(name, (), frame), Field(name, RANK_TYPES[name], False)
+        if not values:
+            return plan.WindowCall(name, (), frame), Field(name, results[0].info.type, False)
         if (position := int(name != "ntile")) < len(values):
             values[position] = rules.assign(values[position], TypeInfo(Type.INTEGER, True, INT4), site)
         if name == "ntile":
@@ -214,6 +204,6 @@ class WindowPlanner:
 
         binder = AggregateBinder(ClauseBinder(self._context, Scope(), bind_argument))
         if (result := binder.bind(call)) is None:
-            hint = "use an aggregate function, or one of " + ", ".join(ARGUMENT_COUNTS)
+            hint = "use an aggregate function, or one of " + ", ".join(WINDOW_FUNCTIONS)
             raise SqlError("42809", f"{call.name[:60]} is not a window function", call.location, hint)
         return {plan.WindowCall(call.name, (), frame, each): field for each, field in binder.aggregates.items()}, result

@@ -1,6 +1,6 @@
 """The built-in functions, operators and casts, as pg_proc, pg_operator and pg_cast list them.
 
-Only the overloads with a fixed signature are listed. Aggregates and polymorphic functions have type rules instead.
+A function that has type rules instead of signatures, as most polymorphic ones do, is not listed.
 """
 
 from collections.abc import Iterator
@@ -11,6 +11,8 @@ from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import PG_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.functions.postgres.conversions import find_conversion
+from argosy.sql.functions.registry import Aggregate
+from argosy.sql.functions.windows import WindowFunction
 from argosy.sql.planner.binding.rules import rules_of
 
 _SYMBOLS = {"neg": "-", "like": "~~", "ilike": "~~*"}
@@ -25,6 +27,7 @@ class Routine(NamedTuple):
     result: int
     volatility: str = "i"
     strict: bool = True
+    kind: str = "f"  # its prokind
 
     @property
     def is_operator(self) -> bool:
@@ -34,7 +37,13 @@ class Routine(NamedTuple):
 
 def builtin_routines() -> Iterator[Routine]:
     """Yield the overloads of all functions and operators."""
-    for name, overloads in rules_of(Dialect.POSTGRES).functions.overloads.items():
+    registry = rules_of(Dialect.POSTGRES).functions
+    for name, entry in registry.planned.items():
+        prokind = "a" if isinstance(entry, Aggregate) else "w" if isinstance(entry, WindowFunction) else "f"
+        volatility = "v" if entry.volatile else "s" if prokind == "f" else "i"
+        for types, result in entry.signatures[Dialect.POSTGRES]:
+            yield Routine(name, tuple(kind.oid for kind in types), result.oid, volatility, prokind == "f", prokind)
+    for name, overloads in registry.overloads.items():
         for each in overloads:
             arguments = tuple(kind.oid for kind in each.arguments)
             volatility = "v" if each.function.volatile else "s" if each.function.context else "i"

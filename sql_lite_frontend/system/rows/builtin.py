@@ -57,7 +57,7 @@ def _type_row(kind: PgType) -> Row:
 def _functions(_: SystemContext) -> Iterator[Row]:
     for oid, each in builtins.functions().items():
         yield dict(
-            oid=oid, proname=each.name, pronamespace=NAMESPACE, proowner=OWNER_OID, procost=1.0, prokind="f",
+            oid=oid, proname=each.name, pronamespace=NAMESPACE, proowner=OWNER_OID, procost=1.0, prokind=each.kind,
             prolang=builtins.LANGUAGES["internal"], proisstrict=each.strict, provolatile=each.volatility,
             proparallel="s", pronargs=len(each.arguments), prorettype=each.result, proargtypes=vector(each.arguments),
             prosrc=each.name,

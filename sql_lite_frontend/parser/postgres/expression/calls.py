@@ -8,7 +8,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
-from argosy.sql.functions.statistics import ORDERED_SET_AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.parser.postgres.expression.casts import unqualified
 from argosy.sql.parser.postgres.nodes import POSTGRES, Node, call, rule, unsupported
@@ -91,7 +90,7 @@ def _function_call(translator: "Translator", fields: Node) -> ast.Expression:
 def _with_aggregate_clauses(translator: "Translator", result: ast.Call, fields: Node) -> ast.Call:
     """Apply WITHIN GROUP and FILTER to a call."""
     name, location = result.name, result.location
-    if name in ORDERED_SET_AGGREGATES:
+    if name in AGGREGATES and AGGREGATES[name].within_group:
         if "agg_within_group" not in fields:
             raise SqlError("42809", f"WITHIN GROUP is required for ordered-set aggregate {name}", location)
         result = within_group(result, result.order_by)

@@ -1,0 +1,15 @@
+"""The functions that use a sequence or the session. sql_lite_frontend/executor/generation/calls.py runs them."""
+
+from argosy.sql.functions.registry import SessionFunction, by_name
+
+FUNCTIONS = (
+    SessionFunction("nextval", "text -> int8", volatile=True),
+    SessionFunction("currval", "text -> int8"),
+    SessionFunction("setval", "text int8 bool? -> int8", volatile=True),
+    SessionFunction("lastval", "-> int8"),
+    SessionFunction("last_insert_rowid", "-> int8", postgres="", stable=True),
+    SessionFunction("pg_get_serial_sequence", "text text -> text", nullable=True, stable=True),
+    SessionFunction("set_config", "text text bool -> text", volatile=True),
+    SessionFunction("current_setting", "text bool? -> text", nullable=True),
+)
+SESSION_FUNCTIONS = by_name(FUNCTIONS)

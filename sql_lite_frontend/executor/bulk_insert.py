@@ -6,7 +6,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.builder import Executable
-from argosy.sql.executor.generation.calls import SessionCalls
+from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteResult

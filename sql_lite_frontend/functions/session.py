@@ -1,4 +1,7 @@
-"""The functions that use a sequence or the session. sql_lite_frontend/executor/generation/calls.py runs them."""
+"""The functions that use a sequence or the session.
+
+sql_lite_frontend/executor/generation/session_functions.py runs them.
+"""
 
 from argosy.sql.functions.registry import SessionFunction, by_name
 

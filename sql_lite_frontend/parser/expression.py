@@ -10,7 +10,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.exact import from_literal
-from argosy.sql.parser import ast, calls
+from argosy.sql.parser import ast, functions_and_casts
 from argosy.sql.parser.conversion import (
     check_args,
     check_schema,
@@ -88,13 +88,13 @@ class ExpressionParser(ExpressionBudget):
 
     def _parse_node(self, parsed: exp.Expr) -> ast.Expression:
         kind = type(parsed)
-        if kind in (exp.EQ, exp.NEQ) and (elements := calls.array_elements(parsed)) is not None:
+        if kind in (exp.EQ, exp.NEQ) and (elements := functions_and_casts.array_elements(parsed)) is not None:
             test = ast.Call("in", tuple(map(self.parse, (parsed.this, *elements))), location_of(parsed))
             return test if kind is exp.EQ else ast.Call("not", (test,), test.location)
         if kind in BINARY_OPERATORS:
             check_args(parsed, BINARY_OPERATORS[kind], "this", "expression")
             left, right = self.parse(parsed.this), self.parse(parsed.expression)
-            if calls.is_nocase(parsed.this) or calls.is_nocase(parsed.expression):
+            if functions_and_casts.is_nocase(parsed.this) or functions_and_casts.is_nocase(parsed.expression):
                 left, right = (ast.Call("nocase", (each,), each.location) for each in (left, right))
             return ast.Call(BINARY_OPERATORS[kind], (left, right), location_of(parsed))
         if kind is exp.Paren:
@@ -263,7 +263,7 @@ class ExpressionParser(ExpressionBudget):
 _Handler = Callable[[ExpressionParser, exp.Expr], ast.Expression]
 
 
-def _delegate(convert: Callable[[calls.Convert, exp.Expr], ast.Expression]) -> _Handler:
+def _delegate(convert: Callable[[functions_and_casts.Convert, exp.Expr], ast.Expression]) -> _Handler:
     return lambda expressions, parsed: convert(expressions.parse, parsed)
 
 
@@ -289,11 +289,11 @@ _HANDLERS: dict[type, _Handler] = {
     exp.Escape: ExpressionParser._escape,
     exp.Case: ExpressionParser._case,
     exp.BitwiseNot: ExpressionParser._invert,
-    exp.Cast: _delegate(calls.convert_cast),
-    exp.Collate: _delegate(calls.convert_collate),
-    exp.AtTimeZone: _delegate(calls.convert_time_zone),
-    exp.WithinGroup: _delegate(calls.convert_within_group),
-    exp.Anonymous: _delegate(calls.convert_call),
+    exp.Cast: _delegate(functions_and_casts.convert_cast),
+    exp.Collate: _delegate(functions_and_casts.convert_collate),
+    exp.AtTimeZone: _delegate(functions_and_casts.convert_time_zone),
+    exp.WithinGroup: _delegate(functions_and_casts.convert_within_group),
+    exp.Anonymous: _delegate(functions_and_casts.convert_call),
     exp.Filter: ExpressionParser._filter,
     exp.Extract: ExpressionParser._extract,
 }

@@ -36,14 +36,14 @@ def stored_dialect(text: str) -> Dialect:
 def parse_postgres_expression(source: str) -> ast.Expression:
     """Return the AST of a PostgreSQL expression. Its locations are offsets in `source`."""
     with _postgres_extra():
-        from argosy.sql.parser.postgres.script import parse_expression
+        from argosy.sql.parser.pg_query.script import parse_expression
     return parse_expression(source)
 
 
 def parse_postgres_query(source: str) -> ast.Query:
     """Return the AST of a PostgreSQL query. Its locations are offsets in `source`."""
     with _postgres_extra():
-        from argosy.sql.parser.postgres.script import parse_query
+        from argosy.sql.parser.pg_query.script import parse_query
     return parse_query(source)
 
 

@@ -7,7 +7,7 @@ argosy_rules.py        the implementation of `DialectRules` for Argosy's dialect
 select.py              SELECT, VALUES and set operations
 context.py             the state for planning a statement, and the scopes of outer queries
 subquery.py            subqueries in expressions
-postgres/              the type rules of PostgreSQL's dialect
+pg_rules/              the type rules of PostgreSQL's dialect
 arrays/                those of its arrays
 sets/                  set-returning functions and LATERAL
 dml.py                 INSERT, UPDATE and DELETE

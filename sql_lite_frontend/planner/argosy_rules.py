@@ -9,7 +9,7 @@ from argosy.sql.functions import builtin
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
-from argosy.sql.planner.binding import calls, clock, json_forms, session
+from argosy.sql.planner.binding import argosy_operations, clock, json_forms, session
 from argosy.sql.planner.binding.coercion import cast, coerce_operands, explicit_cast, is_sqlite_time, unify_types
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import DialectRules, Pair
@@ -19,7 +19,7 @@ from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.generators import plan_series
 from argosy.sql.storage.catalog import Column
 
-_MODULES = (builtin, calls, clock, json_forms, session)
+_MODULES = (builtin, argosy_operations, clock, json_forms, session)
 
 
 class ArgosyRules(DialectRules):
@@ -34,7 +34,9 @@ class ArgosyRules(DialectRules):
 
     def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
         bind = binder.bind_condition if node.name in ("and", "or", "not") else binder.bind
-        return calls.bind_call(node.name, tuple(map(bind, node.arguments)), node.location, binder.environment)
+        return argosy_operations.bind_call(
+            node.name, tuple(map(bind, node.arguments)), node.location, binder.environment
+        )
 
     def bind_cast(self, node: ast.Cast, binder: Binder) -> Expression:
         value = binder.bind(node.argument)
@@ -52,7 +54,9 @@ class ArgosyRules(DialectRules):
         return coerce_operands("IN", left, right, site.location)
 
     def range_bound(self, key: Expression, offset: Expression, site: Site) -> Pair:
-        return coerce_operands("RANGE", key, calls.bind_call(site.name, (key, offset), site.location), site.location)
+        return coerce_operands(
+            "RANGE", key, argosy_operations.bind_call(site.name, (key, offset), site.location), site.location
+        )
 
     def to_column(self, column: Column, value: Expression, site: Site) -> Expression:
         return coerce_to_column(column, value, site.location)

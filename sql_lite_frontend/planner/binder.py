@@ -10,7 +10,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionValue, Operation
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
-from argosy.sql.planner.binding.calls import COMPARISONS
+from argosy.sql.planner.binding.argosy_operations import COMPARISONS
 from argosy.sql.planner.binding.clock import EnvironmentSource
 from argosy.sql.planner.binding.coercion import (
     bind_parameter,

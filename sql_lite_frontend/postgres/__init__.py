@@ -1,17 +1,17 @@
 """The sessions of PostgreSQL connections: prepared statements, portals, transactions and settings. They do no I/O.
 
-session.py          `PostgresSession`, the entry point for the protocol's messages
-engine.py           the caches that the sessions of one user share
-transactions.py     transaction blocks, the failed state, interruption and retries
-statements.py       prepared statements, whose types are known before any value exists
-inlined.py          statements with inlined literals, which share the plan of their template
-portals.py          portals, and the bounded tables of named objects
-cursors.py          a position in a result, FETCH and MOVE
-commands/           the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
-copying.py          COPY FROM STDIN and COPY TO STDOUT
-state.py            settings that roll back with their transaction, and notices
-calls.py            the SQL functions that use settings or advisory locks, or sleep
-advisory.py         advisory locks
-errors.py           PostgreSQL's wording and codes of errors
-settings/           the table of settings, and the text formats that they select
+session.py               `PostgresSession`, the entry point for the protocol's messages
+engine.py                the caches that the sessions of one user share
+transactions.py          transaction blocks, the failed state, interruption and retries
+statements.py            prepared statements, whose types are known before any value exists
+inlined.py               statements with inlined literals, which share the plan of their template
+portals.py               portals, and the bounded tables of named objects
+cursors.py               a position in a result, FETCH and MOVE
+commands/                the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on
+copying.py               COPY FROM STDIN and COPY TO STDOUT
+state.py                 settings that roll back with their transaction, and notices
+connection_functions.py  the SQL functions that use settings or advisory locks, or sleep
+advisory.py              advisory locks
+errors.py                PostgreSQL's wording and codes of errors
+settings/                the table of settings, and the text formats that they select
 """

@@ -14,7 +14,7 @@ from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.system.origins import compile_with_origins
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.parser.postgres.templates import Template
+from argosy.sql.parser.pg_query.templates import Template
 from argosy.sql.planner import plan
 from argosy.sql.postgres.statements import Prepared, cached_statement, undescribed
 from argosy.sql.session.planned import current_schema, prepare_statement

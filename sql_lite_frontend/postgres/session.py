@@ -13,7 +13,7 @@ from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.expression.compiler import Rows
-from argosy.sql.parser.postgres.script import PostgresStatement
+from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
 from argosy.sql.postgres.commands.databases import require_own_database
 from argosy.sql.postgres.commands.handlers import Commands

@@ -7,7 +7,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.settings import default_value
 from argosy.sql.executor.transaction_state import SessionState, TransactionState
 from argosy.sql.postgres.advisory import AdvisoryLocks
-from argosy.sql.postgres.calls import PostgresCalls
+from argosy.sql.postgres.connection_functions import PostgresCalls
 from argosy.sql.postgres.errors import Notice
 from argosy.sql.postgres.settings.definitions import (
     DEFAULTS,

@@ -14,7 +14,7 @@ from argosy.sql.executor.builder import Executable
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
-from argosy.sql.parser.postgres.script import PostgresStatement
+from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.utility.postgres_ast import DeclareCursor
 from argosy.sql.postgres.errors import result_type_changed

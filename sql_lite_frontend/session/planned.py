@@ -20,7 +20,7 @@ from argosy.sql.executor.builder import (
     table_names,
 )
 from argosy.sql.executor.bulk_insert import bulk_insert, is_bulk_insert
-from argosy.sql.executor.generation.calls import SessionCalls
+from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState

@@ -7,7 +7,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
-from argosy.sql.executor.generation.calls import SessionCalls
+from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement

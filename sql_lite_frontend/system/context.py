@@ -71,7 +71,7 @@ class SystemContext(ABC):
     """The catalog and the session as one statement sees them.
 
     The executor implements the methods that read the database. They may interrupt the statement and start it again
-    (sql_lite_frontend/executor/generation/calls.py), so their callers must have no side effects.
+    (sql_lite_frontend/executor/generation/session_functions.py), so their callers must have no side effects.
     """
 
     def __init__(self, backend: Backend) -> None:

@@ -54,7 +54,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/parser/conversion.py",
         "sql_lite_frontend/parser/dialect/*",
     ),
-    "pgparse": ("sql_lite_frontend/parser/postgres/library.py",),
+    "pgparse": ("sql_lite_frontend/parser/pg_query/library.py",),
     "sqlalchemy": ("argosy/sqlalchemy/*",),
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
@@ -81,7 +81,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
-        "sql_lite_frontend/parser/postgres/library.py",
+        "sql_lite_frontend/parser/pg_query/library.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
         "node/base/interrupts.py",
@@ -142,7 +142,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/planner/binding/site.py",
         "sql_lite_frontend/planner/check_constraints.py",
         "sql_lite_frontend/planner/stored/moments.py",
-        "sql_lite_frontend/planner/postgres/*",
+        "sql_lite_frontend/planner/pg_rules/*",
         "sql_lite_frontend/executor/spill/codec.py",
         "sql_lite_frontend/executor/transaction_state.py",
         "sql_lite_frontend/postgres/*",

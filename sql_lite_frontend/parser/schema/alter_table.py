@@ -3,7 +3,7 @@
 from typing import Any
 
 from argosy.sql.parser import ast
-from argosy.sql.parser.calls import parse_column_type
+from argosy.sql.parser.functions_and_casts import parse_column_type
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.indexes import read_expression
 from argosy.sql.parser.tokens import TokenReader

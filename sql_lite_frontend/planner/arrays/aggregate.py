@@ -12,8 +12,8 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import ordered_input
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.postgres.casts import is_untyped
-from argosy.sql.planner.postgres.operators import condition
+from argosy.sql.planner.pg_rules.casts import is_untyped
+from argosy.sql.planner.pg_rules.operators import condition
 
 
 def _misplaced(_: Arguments, site: Site) -> Expression:

@@ -11,8 +11,8 @@ from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter
 from argosy.sql.planner.binding.registry import Arguments
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.postgres.calls import undefined_call
-from argosy.sql.planner.postgres.casts import common_type, implicit, is_untyped
+from argosy.sql.planner.pg_rules.casts import common_type, implicit, is_untyped
+from argosy.sql.planner.pg_rules.resolution import undefined_call
 
 INT4 = named_type("int4")
 

@@ -9,12 +9,12 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.arrays.elements import equals_any, quantify
 from argosy.sql.planner.arrays.operands import computed_once, element_of, map_elements, to_function
-from argosy.sql.planner.binding.calls import COMPARISONS
+from argosy.sql.planner.binding.argosy_operations import COMPARISONS
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.postgres.calls import bind_postgres_call
-from argosy.sql.planner.postgres.casts import coerce, is_untyped, type_of
-from argosy.sql.planner.postgres.operators import comparable
+from argosy.sql.planner.pg_rules.casts import coerce, is_untyped, type_of
+from argosy.sql.planner.pg_rules.operators import comparable
+from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
 
 # An array of up to this many known elements becomes an IN list, which nodes can evaluate and partial indexes can match.
 LIST_ELEMENTS_MAX = 100

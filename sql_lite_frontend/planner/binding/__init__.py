@@ -1,14 +1,14 @@
 """The type rules of expressions, which sql_lite_frontend/planner/binder.py applies to the AST.
 
-coercion.py      casts, implicit conversions and comparisons
-registry.py      the registry of a dialect's functions, and the entry of one with type rules of its own
-rules.py         the interface to the rules of a dialect
-calls.py         operators and function calls
-branches.py      the conditions under which the branches of CASE and COALESCE are reached
-overloads.py     the choice among the overloads of a function
-json_forms.py    JSON functions that take values of any type
-whole_rows.py    the row of a table as a JSON object
-clock.py         the clock, random values and SQLite's date functions
-site.py          the context of a call or a conversion
-session.py       functions that use a sequence or the session
+coercion.py           casts, implicit conversions and comparisons
+registry.py           the registry of a dialect's functions, and the entry of one with type rules of its own
+rules.py              the interface to the rules of a dialect
+argosy_operations.py  operators and function calls
+branches.py           the conditions under which the branches of CASE and COALESCE are reached
+overloads.py          the choice among the overloads of a function
+json_forms.py         JSON functions that take values of any type
+whole_rows.py         the row of a table as a JSON object
+clock.py              the clock, random values and SQLite's date functions
+site.py               the context of a call or a conversion
+session.py            functions that use a sequence or the session
 """

@@ -20,7 +20,7 @@ from argosy.sql.base.values import micros_to_timestamp
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions import environment as sources
 from argosy.sql.functions.library import sqlite_dates
-from argosy.sql.planner.binding.calls import bind_call, bind_overloaded
+from argosy.sql.planner.binding.argosy_operations import bind_call, bind_overloaded
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, fit_declared, strict, to_result
 from argosy.sql.planner.binding.registry import Arguments, Form, FormBinder, form
 from argosy.sql.planner.binding.site import Site

@@ -109,7 +109,7 @@ def rules_of(dialect: Dialect) -> DialectRules:
     PostgreSQL's dialect should not load it.
     """
     if dialect is Dialect.POSTGRES:
-        from argosy.sql.planner.postgres.rules import PostgresRules
+        from argosy.sql.planner.pg_rules.rules import PostgresRules
 
         return PostgresRules()
     from argosy.sql.planner.argosy_rules import ArgosyRules

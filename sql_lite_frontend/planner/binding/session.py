@@ -1,4 +1,7 @@
-"""Binding of the functions that use a sequence or the session (sql_lite_frontend/executor/generation/calls.py)."""
+"""Binding of the functions that use a sequence or the session.
+
+sql_lite_frontend/executor/generation/session_functions.py runs them.
+"""
 
 from collections.abc import Callable
 from functools import partial

@@ -9,7 +9,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import spelling_of
-from argosy.sql.planner.binding.calls import bind_call
+from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.system.nodes import ImplicitField
 

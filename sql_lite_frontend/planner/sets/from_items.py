@@ -11,7 +11,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
-from argosy.sql.planner.postgres.casts import resolve_unknown
+from argosy.sql.planner.pg_rules.casts import resolve_unknown
 from argosy.sql.planner.sets.records import bind_json_records
 from argosy.sql.planner.subquery import ClauseBinder
 

@@ -13,9 +13,9 @@ from argosy.sql.functions.postgres.conversions import is_implicit
 from argosy.sql.planner.arrays.operands import INT4, element_of, first_array, to_function
 from argosy.sql.planner.binding.registry import Arguments, Form, SetBinder
 from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.pg_rules.casts import implicit, is_untyped, type_of
+from argosy.sql.planner.pg_rules.resolution import bind_postgres_call, undefined_call
 from argosy.sql.planner.plan import SetCall
-from argosy.sql.planner.postgres.calls import bind_postgres_call, undefined_call
-from argosy.sql.planner.postgres.casts import implicit, is_untyped, type_of
 from argosy.sql.planner.sets.select_list import misplaced
 
 RowFunction = Callable[..., Iterable[tuple[Any, ...]]]

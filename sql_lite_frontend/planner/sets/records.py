@@ -19,8 +19,8 @@ from argosy.sql.functions.arrays.sets import json_records
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.pg_rules.casts import type_of
 from argosy.sql.planner.plan import SetCall
-from argosy.sql.planner.postgres.casts import type_of
 from argosy.sql.planner.sets.functions import convert_to_signature
 
 JSON_RECORD_FUNCTIONS = ("json_to_record", "json_to_recordset", "jsonb_to_record", "jsonb_to_recordset")

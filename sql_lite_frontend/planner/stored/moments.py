@@ -19,7 +19,7 @@ def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
     if not source or not literals:
         return text
     from argosy.sql.base.text_formats.dates import read_timestamptz, write_timestamptz
-    from argosy.sql.parser.postgres.schema.tokens import tokens_of
+    from argosy.sql.parser.pg_query.schema.tokens import tokens_of
 
     for start, end, word, _ in reversed(tokens_of(source)):
         if word.startswith("'") and (quoted := source[start + 1 : end - 1]) in literals:

@@ -13,8 +13,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres.blocks import column_references
-from argosy.sql.parser.postgres.script import PostgresStatement
+from argosy.sql.parser.pg_query.blocks import column_references
+from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility import postgres_ast
 from argosy.sql.parser.utility.block_ast import Block, SqlStep
 from argosy.sql.postgres.cursors import Cursor

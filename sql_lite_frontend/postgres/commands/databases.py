@@ -4,7 +4,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.parser.postgres.script import PostgresStatement
+from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import CreateDatabase, DropDatabase
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources

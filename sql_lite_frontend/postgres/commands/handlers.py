@@ -14,7 +14,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
-from argosy.sql.parser.postgres.script import parse_script
+from argosy.sql.parser.pg_query.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.parser.utility.block_ast import Block
 from argosy.sql.postgres.commands.blocks import BlockRun

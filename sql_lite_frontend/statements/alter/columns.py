@@ -5,7 +5,7 @@ from dataclasses import replace
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
-from argosy.sql.executor.generation.calls import SessionCalls
+from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import is_volatile
 from argosy.sql.parser import ast

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
-from argosy.sql.parser.postgres.schema.tokens import Token, tokens_of
+from argosy.sql.parser.pg_query.schema.tokens import Token, tokens_of
 from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.planner.stored.expressions import EXPRESSION_PREFIX, parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query

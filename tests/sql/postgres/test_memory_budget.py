@@ -11,7 +11,7 @@ from argosy.runtime import sql_workspace
 from argosy.sql.base import memory
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, MemoryPool
-from argosy.sql.parser.postgres.library import parse_tree
+from argosy.sql.parser.pg_query.library import parse_tree
 from tests.sql.support.postgres_client import simple_query
 
 BUDGET = 6 << 20

@@ -115,7 +115,7 @@ def test_tree_of_a_long_text_is_kept_only_if_it_has_parameters(pg, value, is_kep
 
 
 def test_the_other_dialect_does_not_load_postgresql_s_parser_or_rules():
-    unwanted = "'pgparse', 'regex', 'argosy.sql.parser.postgres.scanner', 'argosy.sql.planner.postgres'"
+    unwanted = "'pgparse', 'regex', 'argosy.sql.parser.pg_query.scanner', 'argosy.sql.planner.pg_rules'"
     program = (
         f"import sys, argosy.dbapi, argosy.sql.planner.argosy_rules; assert not sys.modules.keys() & {{{unwanted}}}"
     )

@@ -72,7 +72,7 @@ def test_a_stored_expression_names_the_extra_that_it_needs(pg, run, monkeypatch)
     pg("CREATE TABLE t (n bigint CHECK (n > 0))")
     parse_stored_expression.cache_clear()
     for name in ("script", "library"):
-        monkeypatch.delitem(sys.modules, f"argosy.sql.parser.postgres.{name}")
+        monkeypatch.delitem(sys.modules, f"argosy.sql.parser.pg_query.{name}")
     monkeypatch.setitem(sys.modules, "pgparse", None)
     assert run("SELECT * FROM t") == []
     with pytest.raises(SqlError, match="`postgres` extra"):

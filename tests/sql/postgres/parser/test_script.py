@@ -7,8 +7,8 @@ import pytest
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
-from argosy.sql.parser.postgres import scanner
-from argosy.sql.parser.postgres.script import parse_script
+from argosy.sql.parser.pg_query import scanner
+from argosy.sql.parser.pg_query.script import parse_script
 from argosy.sql.parser.utility import postgres_ast as pg
 
 

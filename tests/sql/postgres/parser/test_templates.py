@@ -2,7 +2,7 @@
 
 import pytest
 
-from argosy.sql.parser.postgres.templates import Templates
+from argosy.sql.parser.pg_query.templates import Templates
 from argosy.sql.postgres import engine
 from argosy.sql.postgres.engine import PostgresEngine
 from tests.sql.postgres.parser.test_statements import answer_lines

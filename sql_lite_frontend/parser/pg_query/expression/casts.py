@@ -1,0 +1,101 @@
+"""The translation of type names, casts and collations."""
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from argosy.sql.base.datatypes.builtin.integers import INT4
+from argosy.sql.base.datatypes.definition import DataType
+from argosy.sql.base.datatypes.pg_types import resolve_postgres_type
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.relations import INFORMATION_SCHEMA, STANDARD_DOMAINS
+from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.parser import ast
+from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, rule, strings, unsupported
+from argosy.sql.parser.query.lowering import check_collation
+
+if TYPE_CHECKING:
+    from argosy.sql.parser.pg_query.translator import Translator
+
+_INTEGER_BITS: dict[DataType | None, int] = {INT4: 32, None: 64}
+
+
+def unqualified(names: list[Node], location: int) -> str:
+    """Return the name of a type, function, operator or collation without its schema. Raises 3F000."""
+    *qualifiers, name = strings(names)
+    if len(qualifiers) > 2:
+        raise SqlError("42601", "improper qualified name (too many dotted names)", location)
+    if qualifiers and qualifiers[-1] not in SCHEMAS:
+        raise SqlError("3F000", f'schema "{qualifiers[-1]}" does not exist', location)
+    return name
+
+
+def column_type(translator: "Translator", fields: Node) -> TypeInfo:
+    """Translate the fields of a TypeName."""
+    translator.check_fields(fields, "a type", "names", "typmods", "typemod", "arrayBounds")
+    location, modifiers = translator.location(fields), []
+    for each in fields.get("typmods", ()):
+        if "ival" not in each.get("A_Const", ()):
+            raise unsupported("a type modifier that is not an integer", location)
+        modifiers.append(each["A_Const"]["ival"].get("ival", 0))
+    name = unqualified(fields["names"], location)
+    if INFORMATION_SCHEMA in strings(fields["names"]):
+        name = STANDARD_DOMAINS.get(name, name)
+    return resolve_postgres_type(name, modifiers, "arrayBounds" in fields, location)
+
+
+def _type_cast(translator: "Translator", fields: Node) -> Any:
+    target, constant = column_type(translator, fields["typeName"]), fields["arg"].get("A_Const", ())
+    if "bsval" in constant and target.type is Type.INTEGER and target.declared in _INTEGER_BITS:
+        return _bits_to_integer(constant["bsval"]["bsval"], target.declared, translator.location(constant))
+    value = translator.expression(fields["arg"])
+    location = translator.location(fields)
+    return cast(value, target, value.location if location < 0 else location)
+
+
+def cast(value: Any, target: TypeInfo, location: int) -> ast.Expression:
+    """Return the cast of a translated expression."""
+    element = target.type.element
+    if element is not None and _is_array(value):
+        # The elements of ARRAY[…] are cast one by one, so they need not have a common type.
+        scalar = target._replace(type=element)
+        items = tuple(
+            cast(each, scalar, location)
+            if _is_leaf(each)
+            else cast(each, target, location)
+            if _is_array(each)
+            else each
+            for each in value.arguments
+        )
+        value = replace(value, arguments=items) if items else ast.Constant("{}", Type.UNKNOWN, value.location)
+    return ast.Cast(value, target.type, location, target.type is Type.BLOB, target.declared, POSTGRES)
+
+
+def _is_array(value: Any) -> bool:
+    return isinstance(value, ast.Call) and value.name == "array"
+
+
+def _is_leaf(value: Any) -> bool:
+    return isinstance(value, ast.Constant | ast.Parameter)
+
+
+def _bits_to_integer(text: str, declared: DataType | None, location: int) -> ast.Cast:
+    """Translate a cast such as `x'ff'::integer`, which reads the bits as two's complement."""
+    digits, is_hex, width = text[1:], text[0] == "x", _INTEGER_BITS[declared]
+    if invalid := digits.strip("0123456789abcdefABCDEF" if is_hex else "01"):
+        raise SqlError(
+            "22P02", f'"{invalid[0]}" is not a valid {"hexadecimal" if is_hex else "binary"} digit', location
+        )
+    if len(digits) * (4 if is_hex else 1) > width:
+        raise SqlError("22003", f"{'integer' if declared else 'bigint'} out of range", location)
+    value = int(digits or "0", 16 if is_hex else 2)
+    constant = ast.Constant(value - (value >> (width - 1) << width), Type.INTEGER, location)
+    return ast.Cast(constant, Type.INTEGER, location, False, declared, POSTGRES)
+
+
+def _collate(translator: "Translator", fields: Node) -> Any:
+    location = translator.location(fields)
+    check_collation(unqualified(fields["collname"], location), location)
+    return translator.expression(fields["arg"])
+
+
+RULES = {"TypeCast": rule(_type_cast, "arg", "typeName"), "CollateClause": rule(_collate, "arg", "collname")}

@@ -1,0 +1,127 @@
+"""Translation of ALTER TABLE, ALTER VIEW and ALTER INDEX, including RENAME."""
+
+import re
+from dataclasses import replace
+
+from argosy.sql.parser import ast
+from argosy.sql.parser.pg_query.nodes import Node, unsupported
+from argosy.sql.parser.pg_query.schema import source
+from argosy.sql.parser.pg_query.schema.enums_and_extensions import type_name
+from argosy.sql.parser.pg_query.schema.names import object_kind, relation
+from argosy.sql.parser.pg_query.schema.sequences import sequence_options
+from argosy.sql.parser.pg_query.schema.tables import IDENTITY_KINDS, TableElements, require_immediate, typed_column
+from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, items, tokens_of
+from argosy.sql.parser.pg_query.translator import Translator
+from argosy.sql.parser.schema import changes
+from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
+from argosy.sql.parser.statement import Tagged
+
+# These concern PostgreSQL's owners, physical layout and statistics, or turn off what Argosy does not have.
+NO_EFFECT = frozenset(
+    f"AT_{each}"
+    for each in (
+        *("ChangeOwner", "ClusterOn", "DropCluster", "SetLogged", "SetUnLogged", "DropOids", "SetTableSpace"),
+        *("SetRelOptions", "ResetRelOptions", "SetStatistics", "SetOptions", "ResetOptions", "SetStorage"),
+        *("SetCompression", "ReplicaIdentity", "DisableRowSecurity", "NoForceRowSecurity"),
+        *("EnableTrigUser", "DisableTrigUser"),
+    )
+)
+
+
+def alter_table(translator: Translator, node: Node) -> Tagged:
+    """Translate an ALTER statement with a list of actions."""
+    kind, target = object_kind(node["objtype"]), relation(translator, node["relation"])
+    tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if kind not in ("table", "view", "index", "sequence"):
+        raise unsupported(tag, target.location)
+    actions = []
+    lists = items(tokens_of(translator.text, target.location))
+    for command, tokens in zip((each["AlterTableCmd"] for each in node["cmds"]), lists, strict=True):
+        if command["subtype"] not in NO_EFFECT:
+            if kind != "table":
+                raise _unsupported_action(tag, command, tokens)
+            actions.append(_action(translator, target, command, tokens))
+    if kind == "sequence":
+        return ast.AlterSequence(target, (), if_exists), tag
+    return changes.Alter(kind, target, tuple(actions), if_exists), tag
+
+
+def _unsupported_action(tag: str, command: Node, tokens: Tokens) -> Exception:
+    words = " ".join(re.findall("[A-Z][a-z]+", command["subtype"])).replace("Trig", "Trigger").upper()
+    return unsupported(f"{tag} … {words}", tokens[0].start)
+
+
+def _action(translator: Translator, table: ast.TableName, command: Node, tokens: Tokens) -> changes.Action:
+    subtype, definition, if_exists = command["subtype"], command.get("def", {}), command.get("missing_ok", False)
+    member = ast.Column("", command.get("name", ""), tokens[0].start)
+    match subtype:
+        case "AT_AddConstraint" if "indexname" in (key := definition["Constraint"]):
+            require_immediate(key, member.location)
+            index = replace(member, name=key["indexname"])
+            return changes.AdoptIndex(index, key.get("conname", index.name), key["contype"] == "CONSTR_PRIMARY")
+        case "AT_AlterConstraint":
+            key = definition["Constraint"]
+            return changes.SetDeferrable(
+                replace(member, name=key["conname"]), "deferrable" in key, "initdeferred" in key
+            )
+        case "AT_DisableTrigAll" | "AT_EnableTrigAll":
+            return changes.SetTriggers(subtype == "AT_DisableTrigAll")
+        case "AT_AddColumn" | "AT_AddConstraint":
+            elements = TableElements(translator)
+            elements.add(definition, tokens)
+            not_valid = definition.get("Constraint", {}).get("skip_validation", False)
+            return changes.Add(elements.definition(table), if_exists, not_valid)
+        case "AT_DropColumn" | "AT_DropConstraint":
+            kind = subtype.removeprefix("AT_Drop").lower()
+            return changes.DropMember(kind, member, if_exists, command["behavior"] == "DROP_CASCADE")
+        case "AT_ValidateConstraint":
+            return changes.Validate(member)
+        case "AT_ColumnDefault" if definition:
+            own = after(tokens, "set", "default")
+            return changes.SetDefault(member, source.stored_expression(translator, definition, own, "a default"))
+        case "AT_ColumnDefault":
+            return changes.SetDefault(member, None)
+        case "AT_SetNotNull" | "AT_DropNotNull":
+            return changes.SetNotNull(member, subtype == "AT_SetNotNull")
+        case "AT_AlterColumnType":
+            return _set_type(translator, member, definition["ColumnDef"], tokens)
+        case "AT_AddIdentity":
+            identity = definition["Constraint"]
+            options = sequence_options(translator, identity.get("options", []))
+            return changes.SetIdentity(member, "add", IDENTITY_KINDS[identity["generated_when"]], options)
+        case "AT_SetIdentity":
+            return _set_identity(translator, member, definition["List"]["items"])
+        case "AT_DropIdentity":
+            return changes.SetIdentity(member, "drop", if_exists=if_exists)
+    raise _unsupported_action("ALTER TABLE", command, tokens)
+
+
+def _set_type(translator: Translator, column: ast.Column, node: Node, tokens: Tokens) -> changes.SetType:
+    using = None
+    if "raw_default" in node:
+        using = source.stored_expression(translator, node["raw_default"], after(tokens, "using"), "USING").node
+    return changes.SetType(column, typed_column(translator, column.name, node), using)
+
+
+def _set_identity(translator: Translator, column: ast.Column, nodes: list[Node]) -> changes.SetIdentity:
+    kinds = [each for each in nodes if each["DefElem"]["defname"] == "generated"]
+    kind = IDENTITY_KINDS[chr(kinds[-1]["DefElem"]["arg"]["Integer"]["ival"])] if kinds else ""
+    options = sequence_options(translator, [each for each in nodes if each not in kinds])
+    return changes.SetIdentity(column, "set", kind, options)
+
+
+def rename(translator: Translator, node: Node) -> Tagged:
+    """Translate ALTER ... RENAME."""
+    renamed = object_kind(node["renameType"])
+    kind = {"column": object_kind(node["relationType"]), "constraint": "table"}.get(renamed, renamed)
+    tag, if_exists = f"ALTER {kind.upper()}", node.get("missing_ok", False)
+    if renamed == "type":
+        return AlterEnum(type_name(translator, node["object"]), new_name=node["newname"]), tag
+    if kind not in ("table", "view", "index", "sequence"):
+        raise unsupported(f"{tag} … RENAME")
+    target = relation(translator, node["relation"])
+    if kind == "sequence":
+        return ast.AlterSequence(target, (("name", node["newname"]),), if_exists), tag
+    member = ast.Column("", node["subname"], target.location) if "subname" in node else None
+    action = changes.Rename(renamed, member, ast.Column("", node["newname"], target.location))
+    return changes.Alter(kind, target, (action,), if_exists), tag

@@ -1,0 +1,67 @@
+"""Translation of the statements on enum types and extensions."""
+
+from argosy.sql.base.system.extensions import EXTENSIONS
+from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
+from argosy.sql.parser.pg_query.schema.names import dotted_relation, object_kind
+from argosy.sql.parser.pg_query.translator import Translator
+from argosy.sql.parser.schema import changes, enums_and_extensions
+from argosy.sql.parser.statement import Statement, Tagged
+
+
+def type_name(translator: Translator, node: Node) -> str:
+    """Return the name of a user's type, which the parser gives as a TypeName or as a list of names."""
+    if isinstance(node, dict):
+        node = node["TypeName"]["names"] if "TypeName" in node else node["List"]["items"]
+    return dotted_relation(translator, strings(node)).name
+
+
+def create_enum(translator: Translator, node: Node) -> Tagged:
+    """Translate CREATE TYPE ... AS ENUM."""
+    labels = tuple(each["String"].get("sval", "") for each in node.get("vals", []))
+    return enums_and_extensions.CreateEnum(type_name(translator, node["typeName"]), labels), "CREATE TYPE"
+
+
+def alter_enum(translator: Translator, node: Node) -> Tagged:
+    """Translate ADD VALUE or RENAME VALUE."""
+    action: enums_and_extensions.AddLabel | enums_and_extensions.RenameLabel
+    if "oldVal" in node:
+        action = enums_and_extensions.RenameLabel(node["oldVal"], node.get("newVal", ""))
+    else:
+        flags = "newValIsAfter" in node, "skipIfNewValExists" in node
+        action = enums_and_extensions.AddLabel(node.get("newVal", ""), node.get("newValNeighbor"), *flags)
+    return enums_and_extensions.AlterEnum(type_name(translator, node["typeName"]), action), "ALTER TYPE"
+
+
+def alter_owner(translator: Translator, node: Node) -> Tagged:
+    """Translate ALTER TYPE ... OWNER TO, which has no effect."""
+    if (kind := object_kind(node["objectType"])) != "type":
+        raise unsupported(f"ALTER {kind.upper()} … OWNER TO")
+    return enums_and_extensions.AlterEnum(type_name(translator, node["object"])), "ALTER TYPE"
+
+
+def drop(translator: Translator, node: Node) -> Statement:
+    """Translate DROP TYPE or DROP EXTENSION."""
+    if_exists = node.get("missing_ok", False)
+    if node["removeType"] == "OBJECT_EXTENSION":
+        return enums_and_extensions.DropExtension(tuple(strings(node["objects"])), if_exists)
+    names = tuple(type_name(translator, each) for each in node["objects"])
+    return enums_and_extensions.DropEnum(names, if_exists, node["behavior"] == "DROP_CASCADE")
+
+
+def comment(translator: Translator, node: Node) -> Statement:
+    """Translate COMMENT ON TYPE, or the COMMENT ON EXTENSION that pg_dump writes."""
+    if node["objtype"] == "OBJECT_TYPE":
+        return enums_and_extensions.AlterEnum(type_name(translator, node["object"]), comment=node.get("comment", ""))
+    _require_available(node["object"]["String"]["sval"])
+    return changes.NoChange("the comment of an extension is fixed, skipping")
+
+
+def create_extension(_: Translator, node: Node) -> Tagged:
+    """Translate CREATE EXTENSION. Its functions are built in, so the schema and the version have no effect."""
+    _require_available(node["extname"])
+    return enums_and_extensions.CreateExtension(node["extname"], node.get("if_not_exists", False)), "CREATE EXTENSION"
+
+
+def _require_available(name: str) -> None:
+    if name not in EXTENSIONS:
+        raise unsupported(f'extension "{name}"', hint=f"the available extensions are {', '.join(EXTENSIONS)}")

@@ -1,0 +1,39 @@
+"""The names in a schema change."""
+
+from collections.abc import Sequence
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
+from argosy.sql.parser.pg_query.nodes import SCHEMAS, Node, strings, unsupported
+from argosy.sql.parser.pg_query.translator import Translator
+
+
+def object_kind(object_type: str) -> str:
+    """Return the words for a kind of object, such as `foreign table` for OBJECT_FOREIGN_TABLE."""
+    words = object_type.removeprefix("OBJECT_").replace("_", " ").lower()
+    return {"matview": "materialized view", "tabconstraint": "constraint"}.get(words, words)
+
+
+def columns(nodes: list[Node], location: int) -> tuple[ast.Column, ...]:
+    """Return a list of column names."""
+    return tuple(ast.Column("", each, location) for each in strings(nodes))
+
+
+def relation(translator: Translator, range_var: Node) -> ast.TableName:
+    """Return the name of an object that a statement creates or changes. Raises 3F000, 42501 or 0A000."""
+    if (schema := range_var.get("schemaname", "public")) not in SCHEMAS:
+        raise SqlError("3F000", f'schema "{schema}" does not exist', translator.location(range_var))
+    name = translator.table_name(range_var)
+    if range_var.get("relpersistence") == "t":
+        raise unsupported("TEMPORARY", name.location, "create an ordinary object, and drop it afterwards")
+    if name.schema not in ("", "public"):
+        raise SqlError("42501", f"permission denied for schema {name.schema}", name.location)
+    return name
+
+
+def dotted_relation(translator: Translator, parts: Sequence[str]) -> ast.TableName:
+    """Return the object that a dotted name stands for."""
+    if not 1 <= len(parts) <= 3:
+        raise SqlError("42601", f"improper relation name: {'.'.join(parts)[:200]}")
+    keys = ("relname", "schemaname", "catalogname")
+    return relation(translator, dict(zip(keys, reversed(parts), strict=False)))

@@ -1,0 +1,91 @@
+"""The SQL functions that use a connection's settings, take its advisory locks, or sleep.
+
+A function cannot wait, so it asks for its statement to start again after a request
+(sql_lite_frontend/executor/generation/session_functions.py).
+"""
+
+from collections.abc import Callable
+from datetime import timedelta
+from functools import partial
+from typing import TYPE_CHECKING, NoReturn
+
+from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.sql.base.rows import Row, Value
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.postgres.advisory import Key
+from argosy.sql.postgres.settings.definitions import seconds_of
+
+if TYPE_CHECKING:
+    from argosy.sql.postgres.state import PostgresState
+
+VOID = ""
+SLEEP_SECONDS_MAX = 1e9
+_SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock")
+
+
+class PostgresCalls:
+    """The calls of one statement, over all its attempts.
+
+    1. `_results` holds the outcomes of its operations on locks, by function and key. An attempt replays them, so that
+       each happens once. After a conflict, an attempt reads other rows, and may no longer ask for all of them.
+    2. A sleep only adds to `_owed`, which is slept before the next operation on a lock or at the end of the statement.
+       `_slept` is the part that earlier attempts have done.
+    """
+
+    def __init__(self, session: "PostgresState") -> None:
+        self._session = session
+        self._results: dict[tuple[str, Key], list[bool]] = {}
+        self._replayed: dict[tuple[str, Key], int] = {}
+        self._owed = self._slept = 0.0
+
+    def start_statement(self) -> None:
+        """Forget the previous statement."""
+        self._results, self._slept = {}, 0.0
+
+    def start_attempt(self) -> None:
+        """Begin to replay the calls."""
+        self._replayed, self._owed = {}, 0.0
+
+    def finish(self) -> Coro[None]:
+        """Sleep for the time that is owed, and undo the session's locks that only an earlier attempt has taken."""
+        yield from self._sleep()
+        for (name, key), results in self._results.items():
+            while name in _SESSION_LOCKS and len(results) > self._replayed.get((name, key), 0):
+                if results.pop():
+                    yield from self._session.locks.unlock(key)
+
+    def _sleep(self) -> Coro[None]:
+        if (seconds := min(self._owed, SLEEP_SECONDS_MAX) - self._slept) > 0:
+            yield from Wait(Signal(), seconds)  # Unlike a Sleep, this frees its timer when it is cancelled.
+            self._slept += seconds
+
+    def call(self, name: str, arguments: Row, state: TransactionState, wait: Callable[..., NoReturn]) -> Value:
+        """Return the result of a function, or NotImplemented if it is not one of these."""
+        match name, arguments:
+            case "set_config", (setting, value, local):
+                return self._session.set_config(setting or "", value, bool(local), state)
+            case "current_setting", (setting, *missing_ok):
+                return self._session.current_setting(setting, any(missing_ok), state)
+            case "pg_sleep" | "pg_sleep_for", (time,):
+                self._owed += max(0.0, time.total_seconds() if isinstance(time, timedelta) else time)
+                return VOID
+        if "advisory" not in name:
+            return NotImplemented
+        results, position = self._results.get((name, arguments), ()), self._replayed.get((name, arguments), 0)
+        if position == len(results):
+            wait(partial(self._use_lock, name, arguments, state))
+        self._replayed[name, arguments] = position + 1
+        return results[position] if "try" in name or name.endswith("unlock") else VOID
+
+    def _use_lock(self, name: str, key: Key, state: TransactionState) -> Coro[None]:
+        yield from self._sleep()
+        locks = self._session.locks
+        if name == "pg_advisory_unlock_all":
+            result = yield from locks.unlock_all()
+        elif name == "pg_advisory_unlock":
+            if not (result := (yield from locks.unlock(key))):
+                self._session.warn("you don't own a lock of type ExclusiveLock")
+        else:
+            timeout = seconds_of(state.setting("lock_timeout"))
+            result = yield from locks.acquire(key, "xact" in name, "try" not in name, timeout)
+        self._results.setdefault((name, key), []).append(result)

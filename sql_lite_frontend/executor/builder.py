@@ -2,10 +2,11 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
-from typing import Any
+from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.join import build_join
@@ -30,17 +31,18 @@ from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
 from argosy.sql.executor.write import WriteExecutor
 from argosy.sql.expression.compiler import ParamRows, Rows
-from argosy.sql.expression.nodes import Parameter, split_conjuncts, walk
+from argosy.sql.expression.nodes import Expression, Parameter, split_conjuncts, walk
 from argosy.sql.functions.environment import Environment
 from argosy.sql.optimizer.joins.estimates import TableRows
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
+from argosy.sql.parser.statement import Planned
 from argosy.sql.planner import plan
-from argosy.sql.planner.context import PlanContext, QueryPlan, Tables
+from argosy.sql.planner.context import PlanContext, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
 from argosy.sql.planner.query.outputs import with_client_types
 from argosy.sql.planner.select import plan_query
-from argosy.sql.planner.with_writes import HIDDEN_WRITE, WRITE, plan_with_writes
+from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.txn.client.transaction import KvTransaction
 
@@ -67,7 +69,7 @@ class Executable:
     point_span: SpanEvaluator | None = None
     point_plan: PointPlan | None = None
 
-    def first_key(self, params: tuple[Any, ...]) -> bytes | None:
+    def first_key(self, params: Row) -> bytes | None:
         """Return the key that the plan reads first, if the parameters determine it."""
         if self.point_span is None:
             return None
@@ -79,7 +81,7 @@ class Executable:
     def start(
         self,
         transaction: KvTransaction,
-        params: tuple[Any, ...],
+        params: Row,
         environment: Callable[[], Environment] | None = None,
         workspace: Workspace | None = None,
     ) -> Coro[ExecutionContext]:
@@ -106,7 +108,7 @@ class Executable:
 
 
 def prepare(
-    statement: Any,
+    statement: Planned,
     tables: Tables,
     param_types: Sequence[TypeInfo],
     param_positions: Mapping[str, int],
@@ -135,18 +137,19 @@ def prepare(
     )
 
 
-def _plan_statement(statement: Any, context: PlanContext) -> QueryPlan:
+def _plan_statement(statement: Planned, context: PlanContext) -> StatementPlan:
     if isinstance(statement, ast.WithWrites):
         return plan_with_writes(statement, context, _plan_statement)
     if isinstance(statement, ast.Query):
-        return with_client_types(plan_query(context, statement, None))
+        query = with_client_types(plan_query(context, statement, None))
+        return StatementPlan(query.root, query.columns)
     return DmlPlanner(context).build(statement)
 
 
-Instrumenter = Callable[[Any, OperatorFactory], OperatorFactory]
+Instrumenter = Callable[[plan.Node, OperatorFactory], OperatorFactory]
 
 
-def _uninstrumented(_: Any, factory: OperatorFactory) -> OperatorFactory:
+def _uninstrumented(_: plan.Node, factory: OperatorFactory) -> OperatorFactory:
     return factory
 
 
@@ -156,15 +159,15 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
         CompiledInitPlan(
             each.kind, each.position, build_operator(each.query.source, instrument), WriteExecutor(each.query)
         )
-        if each.kind in (WRITE, HIDDEN_WRITE)
+        if isinstance(each.query, plan.Write)
         else CompiledInitPlan(each.kind, each.position, build_operator(each.query, instrument))
         for each in prepared.init_plans
     )
     root = prepared.root
-    factory = build_operator(root.source if prepared.is_write else root, instrument)
+    factory = build_operator(root.source if isinstance(root, plan.Write) else root, instrument)
     point_plan = factory if isinstance(factory, PointPlan) and not prepared.extra_params else None
     point_span = None if prepared.extra_params else _point_span(root) if point_plan is None else point_plan.span
-    if not prepared.is_write:
+    if not isinstance(root, plan.Write):
         return Executable(
             prepared,
             factory,
@@ -179,30 +182,30 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
     )
 
 
-def _type_info(expression: Any) -> TypeInfo:
+def _type_info(expression: Expression) -> TypeInfo:
     declared = getattr(expression, "precision", None) or expression.declared
     return TypeInfo(expression.type, expression.nullable, declared)
 
 
-def _type_infos(expressions: Sequence[Any]) -> tuple[TypeInfo, ...]:
+def _type_infos(expressions: Sequence[Expression]) -> tuple[TypeInfo, ...]:
     types = tuple(map(_type_info, expressions))
     return TypesWithArrays(types) if any(each.type.element for each in types) else types
 
 
-def _point_span(node: Any) -> SpanEvaluator | None:
+def _point_span(node: plan.Root) -> SpanEvaluator | None:
     """Return the span evaluator of the plan's leaf scan if that scan reads a single key, or else None."""
-    while not isinstance(node, plan.Scan):
-        node = getattr(node, "source", None)
-        if node is None:
-            return None
-    return SpanEvaluator(node) if node.is_point and node.span.is_single else None
+    while not isinstance(node, plan.Leaf | plan.Binary):
+        node = node.source
+    return SpanEvaluator(node) if isinstance(node, plan.Scan) and node.is_point and node.span.is_single else None
 
 
 def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     """Compile the plan of a write for `executemany`."""
     executable = compile_plan(prepared)
     root = prepared.root
-    if prepared.extra_params > (prepared.environment is not None) or not isinstance(root.source, plan.Values):
+    if not isinstance(root, plan.Insert) or not isinstance(root.source, plan.Values):
+        return executable
+    if prepared.extra_params > (prepared.environment is not None):
         return executable
     bulk_rows = compile_bulk_values(root.source)
     if root.conflict is None or root.conflict.update is None:
@@ -226,12 +229,12 @@ def _can_batch_upsert(table: Table, update: plan.OnConflictUpdate) -> bool:
     return keys.isdisjoint(update.set_positions) and not any(isinstance(part, Parameter) for part in parts)
 
 
-def build_operator(node: Any, instrument: Instrumenter) -> OperatorFactory:
+def build_operator(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
     """Return the operator factory for a plan subtree."""
     return instrument(node, _build_node(node, instrument))
 
 
-def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
+def _build_node(node: plan.Node, instrument: Instrumenter) -> OperatorFactory:
     match node:
         case plan.Scan():
             pushdown = push_scan(node)
@@ -258,12 +261,10 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             return build_work_table(node)
         case plan.Series():
             return build_series(node)
-        case plan.Materialize():
-            return build_materialize(node, build_operator(node.source, instrument), build_scan(fallback_scan(node)))
     return _build_over_source(node, build_operator(node.source, instrument), instrument)
 
 
-def _build_over_source(node: Any, source: OperatorFactory, instrument: Instrumenter) -> OperatorFactory:
+def _build_over_source(node: plan.Unary, source: OperatorFactory, instrument: Instrumenter) -> OperatorFactory:
     match node:
         case plan.ProjectSet():
             return build_project_set(node, source)
@@ -281,11 +282,14 @@ def _build_over_source(node: Any, source: OperatorFactory, instrument: Instrumen
             return build_distinct_on(node, source)
         case plan.Limit():
             return build_limit(node, source)
-    assert isinstance(node, plan.Distinct), f"unknown plan node: {node!r}"
-    return lambda execution: HashDistinct(execution, source(execution))
+        case plan.Distinct():
+            return lambda execution: HashDistinct(execution, source(execution))
+        case plan.Materialize():
+            return build_materialize(node, source, build_scan(fallback_scan(node)))
+    assert_never(node)
 
 
-def load_tables(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[Tables]:
+def load_tables(statement: object, schema: Schema, transaction: KvTransaction) -> Coro[Tables]:
     """Load the descriptors of all tables that a statement names."""
     return load_named_tables(table_names(statement), schema, transaction)
 
@@ -298,12 +302,12 @@ def load_named_tables(names: Sequence[str], schema: Schema, transaction: KvTrans
     return tables
 
 
-def table_names(statement: Any) -> list[str]:
+def table_names(statement: object) -> list[str]:
     """Return the distinct names of the tables in a statement."""
     return list(dict.fromkeys(_table_names(statement)))
 
 
-def _table_names(node: Any) -> Iterator[str]:
+def _table_names(node: object) -> Iterator[str]:
     if isinstance(node, ast.TableName):
         yield node.name
     elif isinstance(node, tuple):

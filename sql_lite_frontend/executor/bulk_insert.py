@@ -59,5 +59,5 @@ def _insert_batches(
                 last_row_id if written.last_row_id is None else written.last_row_id,
             )
         yield from loading.checkpoint()
-    state.table_sizes.note_write(compiled.prepared.root.table, count)
+    state.table_sizes.note_write(compiled.prepared.write.table, count)
     return WriteResult(count, [], last_row_id)

@@ -50,7 +50,7 @@ class ConflictHandler:
         self._required = [position for position, each in enumerate(table.columns) if each.not_null]
         if conflict.alternative == "replace":
             old_positions = old_column_positions(table, table.indexes)
-            self._remover = RowWriter(plan.Delete(table, None, old_positions), table)
+            self._remover = RowWriter(plan.Delete(table, plan.NO_ROWS, old_positions), table)
             self._old_values = tuple_getter(old_positions)
 
     def _is_valid(self, row: Row) -> bool:

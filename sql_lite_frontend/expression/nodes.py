@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.rows import Value
@@ -28,6 +27,12 @@ class Field:
 
 class FunctionValue(Field):
     """The only column of a function in FROM. The alias of the function also names it."""
+
+    __slots__ = ()
+
+
+class ImplicitField(Field):
+    """The column `tableoid` of a system table. A query can name it, but `*` leaves it out."""
 
     __slots__ = ()
 
@@ -86,7 +91,7 @@ class Operation:
     """
 
     name: str
-    arguments: tuple[Any, ...]
+    arguments: tuple["Expression", ...]
     type: Type
     nullable: bool
     function: Callable[..., Value] | None = field(default=None, compare=False)  # implied by the name and the arguments

@@ -1,25 +1,16 @@
 """The abstract syntax tree: statements and expressions as written, before name resolution.
 
 `location` is a node's offset in the statement text, or -1 if unknown. The statements that control a transaction or a
-session are defined in sql_lite_frontend/parser/utility/session_ast.py, and the expressions that do not refer to a query
-in sql_lite_frontend/parser/query/value_ast.py.
+session are defined in sql_lite_frontend/parser/utility/session_ast.py.
 """
 
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.parser.query.value_ast import Cast as Cast
-from argosy.sql.parser.query.value_ast import Column as Column
-from argosy.sql.parser.query.value_ast import Constant as Constant
-from argosy.sql.parser.query.value_ast import Frame as Frame
-from argosy.sql.parser.query.value_ast import FrameBound as FrameBound
-from argosy.sql.parser.query.value_ast import Parameter as Parameter
-from argosy.sql.parser.query.value_ast import ResolvedColumn as ResolvedColumn
-from argosy.sql.parser.query.value_ast import Star as Star
-from argosy.sql.parser.query.value_ast import WholeRow as WholeRow
 from argosy.sql.parser.utility.session_ast import Pragma as Pragma
 from argosy.sql.parser.utility.session_ast import Release as Release
 from argosy.sql.parser.utility.session_ast import Reset as Reset
@@ -33,14 +24,105 @@ from argosy.sql.parser.utility.session_ast import ShowSetting as ShowSetting
 from argosy.sql.parser.utility.session_ast import SubtransactionStmt as SubtransactionStmt
 from argosy.sql.parser.utility.session_ast import TransactionStmt as TransactionStmt
 
+if TYPE_CHECKING:
+    from argosy.sql.parser.statement import Statement
+
 GROUPING = "GROUPING"  # the name of the call for GROUPING(…), which is syntax and not a function
+
+
+@dataclass(frozen=True, slots=True)
+class Constant:
+    """A literal value."""
+
+    value: Value
+    type: Type
+    location: int = -1
+    declared: DataType | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Parameter:
+    """A parameter: `?` with its 0-based position, or `:name` with its name."""
+
+    name: int | str
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A column reference: `name` or `table.name`."""
+
+    table: str
+    name: str
+    location: int = -1
+    dialect: Dialect = Dialect.ARGOSY  # PostgreSQL's names match only exactly.
+
+
+@dataclass(frozen=True, slots=True)
+class Star:
+    """A wildcard: `*` or `table.*`."""
+
+    table: str
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class WholeRow:
+    """A row where it is converted to JSON: `table.*`, the expressions of ROW, or a name that may be a table's."""
+
+    reference: Star | Column | tuple["Expression", ...]
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class ResolvedColumn:
+    """A column from the expansion of `*`. It is already resolved, because its name may be ambiguous.
+
+    `field` is a `Field`, which belongs to a higher layer.
+    """
+
+    field: object
+    location: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class Cast:
+    """`CAST(… AS type)`. `bytea` is true if the type is spelled BYTEA, which decodes text instead of copying it."""
+
+    argument: "Expression"
+    type: Type
+    location: int = -1
+    bytea: bool = False
+    declared: DataType | None = None
+    dialect: Dialect = Dialect.ARGOSY
+
+
+@dataclass(frozen=True, slots=True)
+class FrameBound:
+    """A bound of a window frame. `direction` is -1 for PRECEDING, 0 for CURRENT ROW and 1 for FOLLOWING.
+
+    PRECEDING or FOLLOWING without an `offset` is UNBOUNDED.
+    """
+
+    direction: int
+    offset: "Expression | None" = None
+
+
+@dataclass(frozen=True, slots=True)
+class Frame:
+    """A window frame. `unit` is `rows`, `range` or `groups`. `exclude` is `current row`, `group`, `ties` or empty."""
+
+    unit: str
+    start: FrameBound
+    end: FrameBound
+    exclude: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class ParsedStatement:
     """A statement and all parameters in its text, in order, including those that it never evaluates."""
 
-    statement: Any
+    statement: "Statement"
     parameters: tuple[Parameter, ...]
 
 
@@ -53,7 +135,7 @@ class Call:
     """
 
     name: str
-    arguments: tuple[Any, ...]
+    arguments: tuple["Expression", ...]
     location: int = -1
     distinct: bool = False
     order_by: tuple["OrderByItem", ...] = ()  # the order of an aggregate's input
@@ -357,7 +439,7 @@ class WithWrites:
 
 # Pairs of a name and a value, which is None for the default. The names are those of the numeric fields of a sequence
 # descriptor, and `declared`, `cycle`, `restart`, `name` and `owner`.
-SequenceOptions = tuple[tuple[str, Any], ...]
+SequenceOptions = tuple[tuple[str, Value], ...]
 SQLITE_SEQUENCE = "sqlite_sequence"
 
 
@@ -465,7 +547,7 @@ class DropSequence:
 class Explain:
     """An EXPLAIN statement. With `analyze`, the inner statement is also executed."""
 
-    statement: Any
+    statement: "Statement"
     analyze: bool = False
     as_json: bool = False
 

@@ -1,7 +1,6 @@
 """Conversion of function calls, casts, collations and comparisons with arrays from sqlglot to the AST."""
 
 from collections.abc import Callable
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING, Enumeration, enum_of
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
@@ -22,10 +21,10 @@ from argosy.sql.parser.query.lowering import (
 
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
 
-Convert = Callable[[Any], Any]
+Convert = Callable[[exp.Expr], ast.Expression]
 
 
-def parse_column_type(parsed: Any, location: int) -> TypeInfo:
+def parse_column_type(parsed: exp.Expr, location: int) -> TypeInfo:
     """Convert a type name. Raises 0A000 or 42601."""
     name, sizes = parsed.meta["name"], parsed.meta["sizes"]
     if name.removesuffix("[]") == ENUM_SPELLING and len(sizes) == 1:
@@ -37,7 +36,7 @@ def parse_column_type(parsed: Any, location: int) -> TypeInfo:
     return resolve_type(name, list(map(int, sizes)), location)
 
 
-def convert_cast(convert: Convert, parsed: Any) -> ast.Cast | ast.Call:
+def convert_cast(convert: Convert, parsed: exp.Expr) -> ast.Cast | ast.Call:
     """Convert `CAST(x AS type)`, `x::type` or `type 'literal'`."""
     check_args(parsed, "CAST", "this", "to")
     location, type_name = location_of(parsed), parsed.args["to"]
@@ -56,18 +55,25 @@ def _is_within_group(name: str) -> bool:
     return name in AGGREGATES and AGGREGATES[name].within_group
 
 
-def convert_call(convert: Convert, parsed: Any) -> ast.Call:
+def convert_call(convert: Convert, parsed: exp.Expr) -> ast.Call:
     """Convert a function call, with any DISTINCT and ORDER BY among its arguments."""
     check_args(parsed, "a function call", "this", "expressions")
-    name, arguments, location = str(parsed.name).lower(), list(parsed.expressions), location_of(parsed)
+    name, arguments, location = parsed.name.lower(), parsed.expressions, location_of(parsed)
     if (name in OPERATOR_NAMES or not name[:1].isalpha()) and "operator" not in parsed.meta:
         raise SqlError("42883", f"function {name[:60]} does not exist", location)
     if name == "position" and len(arguments) == 1 and isinstance(arguments[0], exp.In):
         check_args(arguments[0], "POSITION", "this", "field")
-        part, text = convert(arguments[0].this), convert(arguments[0].args.get("field"))
+        if (field := arguments[0].args.get("field")) is None:
+            raise SqlError("42601", "expected an expression after IN", location)
+        part, text = convert(arguments[0].this), convert(field)
         return ast.Call("instr", (text, part), location)
     if name == "make_interval":
         return ast.Call(name, _named_arguments(convert, arguments, location), location)
+    return _plain_call(convert, parsed, name, location)
+
+
+def _plain_call(convert: Convert, parsed: exp.Expr, name: str, location: int) -> ast.Call:
+    arguments = list(parsed.expressions)
     order = arguments[-1] if arguments and isinstance(arguments[-1], exp.Order) else None
     if order is not None:
         if name not in AGGREGATES or order.this is None:
@@ -85,7 +91,7 @@ def convert_call(convert: Convert, parsed: Any) -> ast.Call:
     )
 
 
-def _order_by(convert: Convert, parsed: Any) -> tuple[ast.OrderByItem, ...]:
+def _order_by(convert: Convert, parsed: exp.Expr | None) -> tuple[ast.OrderByItem, ...]:
     if parsed is None:
         return ()
     check_args(parsed, "ORDER BY", "this", "expressions")
@@ -97,9 +103,9 @@ def _order_by(convert: Convert, parsed: Any) -> tuple[ast.OrderByItem, ...]:
     )
 
 
-def _named_arguments(convert: Convert, arguments: list[Any], location: int) -> tuple[Any, ...]:
+def _named_arguments(convert: Convert, arguments: list[exp.Expr], location: int) -> tuple[ast.Expression, ...]:
     """Return the arguments of `make_interval`, which may be named as in `days => 3`, in positional order."""
-    values: dict[str, Any] = {}
+    values: dict[str, ast.Expression] = {}
     for default_name, each in zip((*INTERVAL_ARGUMENTS, ""), arguments, strict=False):
         name, value = (each.this.name.lower(), each.expression) if isinstance(each, exp.Kwarg) else (default_name, each)
         if name not in INTERVAL_ARGUMENTS or name in values:
@@ -108,7 +114,7 @@ def _named_arguments(convert: Convert, arguments: list[Any], location: int) -> t
     return tuple(values.get(each, ast.Constant(0, Type.INTEGER, location)) for each in INTERVAL_ARGUMENTS)
 
 
-def convert_within_group(convert: Convert, parsed: Any) -> ast.Call:
+def convert_within_group(convert: Convert, parsed: exp.Expr) -> ast.Call:
     """Convert `percentile_cont(fraction) WITHIN GROUP (ORDER BY x)` to an ordered aggregate of (x, fraction)."""
     call, order = convert(parsed.this), _order_by(convert, parsed.expression)
     if not isinstance(call, ast.Call) or not _is_within_group(call.name):
@@ -116,12 +122,12 @@ def convert_within_group(convert: Convert, parsed: Any) -> ast.Call:
     return within_group(call, order)
 
 
-def is_nocase(parsed: Any) -> bool:
+def is_nocase(parsed: exp.Expr) -> bool:
     """Return whether the node is `x COLLATE NOCASE`."""
     return isinstance(parsed, exp.Collate) and parsed.expression.name.lower() == "nocase"
 
 
-def convert_collate(convert: Convert, parsed: Any) -> Any:
+def convert_collate(convert: Convert, parsed: exp.Expr) -> ast.Expression:
     """Convert `x COLLATE name`. NOCASE folds a sort key or an operand of a comparison, and is refused elsewhere."""
     if is_nocase(parsed) and isinstance(parsed.parent, (exp.Ordered, *_COMPARISONS)):
         return ast.Call("nocase", (convert(parsed.this),), location_of(parsed))
@@ -129,13 +135,13 @@ def convert_collate(convert: Convert, parsed: Any) -> Any:
     return convert(parsed.this)
 
 
-def convert_time_zone(convert: Convert, parsed: Any) -> ast.Call:
+def convert_time_zone(convert: Convert, parsed: exp.Expr) -> ast.Call:
     """Convert `x AT TIME ZONE zone`."""
     value, zone = convert(parsed.this), convert(parsed.args["zone"])
     return ast.Call("timezone", (zone, value), location_of(parsed))
 
 
-def array_elements(parsed: Any) -> list[Any] | None:
+def array_elements(parsed: exp.Expr) -> list[exp.Expr] | None:
     """Return the elements of `= ANY (ARRAY[…])` or `<> ALL (ARRAY[…])`, as pg_dump writes IN, or else None."""
     right = parsed.expression
     if isinstance(parsed, exp.EQ) and isinstance(right, exp.Any):

@@ -7,13 +7,13 @@ statement that has an error.
 import re
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_NODES_MAX, TOKENS_MAX, check_text
 from argosy.sql.base.types import Type
 from argosy.sql.functions.exact import from_literal
 from argosy.sql.parser import ast
+from argosy.sql.parser.statement import Statement
 
 HEAD_CHARS_MAX = 20_000
 _SPACE = r"[ \t\r\n]"
@@ -39,7 +39,7 @@ _WORDS = {
 _CELLS_MAX = min(EXPRESSION_NODES_MAX // 2, (TOKENS_MAX - HEAD_CHARS_MAX) // 5)
 
 
-def parse_literal_insert(text: str, parse: Callable[[str], Any]) -> ast.Insert | None:
+def parse_literal_insert(text: str, parse: Callable[[str], Statement]) -> ast.Insert | None:
     """Return the AST if the text is an INSERT of plain literals. `parse` parses any statement, and should cache."""
     head = _HEAD.match(text, 0, HEAD_CHARS_MAX)
     if head is None:
@@ -51,8 +51,9 @@ def parse_literal_insert(text: str, parse: Callable[[str], Any]) -> ast.Insert |
         template = parse(head[0] + "?)")
     except SqlError:
         return None
-    is_plain = isinstance(template, ast.Insert) and len(template.rows) == 1 and len(template.rows[0]) == 1
-    return replace(template, rows=rows) if is_plain else None
+    if not isinstance(template, ast.Insert) or list(map(len, template.rows)) != [1]:
+        return None
+    return replace(template, rows=rows)
 
 
 def _read_rows(text: str, position: int) -> tuple[tuple[ast.Constant, ...], ...] | None:

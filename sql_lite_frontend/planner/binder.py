@@ -1,7 +1,7 @@
 """The binder, which resolves the names in AST expressions, assigns types and reports type errors."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import assert_never
 
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import find_spelling, fold_case
@@ -20,7 +20,7 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.binding.whole_rows import bind_whole_row
 
-BindHook = Callable[[Any], Expression | None]
+BindHook = Callable[[ast.Expression], Expression | None]
 SHARED_VOLATILES_MAX = 64  # Each one nests the bound expression one level deeper.
 
 
@@ -91,17 +91,23 @@ class Scope:
         expression = self.try_resolve(column)
         if expression is None and self._ignores_case and rules_of(column.dialect).ignores_case:
             expression = self.try_resolve(_AnyCase(column.table, column.name, column.location))
-        if expression is not None:
-            return expression
+        if expression is None:
+            raise self._unknown(column)
+        return expression
+
+    def _unknown(self, column: ast.Column) -> SqlError:
         is_exact = not rules_of(column.dialect).ignores_case
         if is_exact and not column.table and self.find_table(column.name):
             hint = "select its columns, or convert it with to_json"
-            raise SqlError(
+            return SqlError(
                 "0A000", f"the whole row of {column.name} is not supported as a value", column.location, hint
             )
         if column.table and not self.find_table(column.table if is_exact else find_spelling(column.table, self.tables)):
-            raise SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
+            return SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
         name = f"{column.table}.{column.name}" if column.table else column.name
+        return SqlError("42703", f"column {name} does not exist", column.location, self._hint_for(column)[:200])
+
+    def _hint_for(self, column: ast.Column) -> str:
         hint = (
             "available columns: " + ", ".join(dict.fromkeys(each.name for each in self.fields)) if self.fields else ""
         )
@@ -113,8 +119,7 @@ class Scope:
                 hint = f'a name with upper-case letters needs double quotes: "{each.name}"'
         if column.name in self.output_aliases:
             hint = "an output alias cannot be used here; repeat its expression instead"
-        hint = UNSUPPORTED_HINTS.get(column.name.upper(), hint)
-        raise SqlError("42703", f"column {name} does not exist", column.location, hint[:200])
+        return UNSUPPORTED_HINTS.get(column.name.upper(), hint)
 
 
 class Binder:
@@ -140,7 +145,7 @@ class Binder:
         self.environment = environment
         self.on_choice: Callable[[Operation], None] | None = None  # called with each bound CASE or COALESCE
 
-    def bind(self, node: Any) -> Expression:
+    def bind(self, node: ast.Expression) -> Expression:
         """Bind an AST expression. Raises SqlError with the position in the text."""
         expression = self._shared.get(id(node)) or self._hook(node)
         if expression is not None:
@@ -160,23 +165,24 @@ class Binder:
                 return bind_parameter(position, self._param_types)
             case ast.Cast():
                 return rules_of(node.dialect).bind_cast(node, self)
-            case ast.WindowCall():
-                message = "a window function is only allowed in SELECT and ORDER BY, and cannot be nested"
-                raise SqlError("42P20", message, node.location, "compute it in a subquery or a WITH query")
             case ast.WholeRow():
                 return bind_whole_row(node, self)
-            case ast.Call(ast.GROUPING):
-                raise SqlError("42803", "GROUPING is only allowed in SELECT, HAVING and ORDER BY", node.location)
-            case ast.Star():
-                raise SqlError("42601", "* cannot be used as a value", node.location)
-        assert isinstance(node, ast.Call), f"unknown expression node: {node!r}"
+            case ast.Call():
+                return self._bind_with_shared_operands(node)
+            case ast.WindowCall() | ast.Star() | ast.Default() | ast.Subquery():
+                raise _misplaced(node)
+        assert_never(node)
+
+    def _bind_with_shared_operands(self, node: ast.Call) -> Expression:
+        if node.name == ast.GROUPING:
+            raise SqlError("42803", "GROUPING is only allowed in SELECT, HAVING and ORDER BY", node.location)
         shared = [each for each in _shared_operands(node) if id(each) not in self._shared]
         bound = self._bind_sharing(shared, node) if shared else self._bind_call(node)
         if self.on_choice and isinstance(bound, Operation) and bound.name in ("case", "coalesce"):
             self.on_choice(bound)
         return bound
 
-    def _bind_sharing(self, shared: Sequence[Any], node: ast.Call) -> Expression:
+    def _bind_sharing(self, shared: Sequence[ast.Expression], node: ast.Call) -> Expression:
         """Bind a call that uses some operands several times, so that each volatile one is evaluated once."""
         values = {id(each): self.bind(each) for each in shared}
         volatile = [key for key, value in values.items() if nodes.is_volatile(value)]
@@ -219,19 +225,28 @@ class Binder:
         """Return the context of a call or a conversion."""
         return Site(name, location, self.environment)
 
-    def bind_condition(self, node: Any) -> Expression:
+    def bind_condition(self, node: ast.Expression) -> Expression:
         """Bind an expression that must be BOOLEAN."""
         return require_boolean(self.bind(node), node.location)
 
 
-def _shared_operands(node: ast.Call) -> list[Any]:
+def _misplaced(node: ast.WindowCall | ast.Star | ast.Default | ast.Subquery) -> SqlError:
+    """Return the error for a node that the planner handles, in a clause where it does not."""
+    if isinstance(node, ast.WindowCall):
+        message = "a window function is only allowed in SELECT and ORDER BY, and cannot be nested"
+        return SqlError("42P20", message, node.location, "compute it in a subquery or a WITH query")
+    assert isinstance(node, ast.Star), "the parsers refuse DEFAULT and subqueries where they cannot be planned"
+    return SqlError("42601", "* cannot be used as a value", node.location)
+
+
+def _shared_operands(node: ast.Call) -> list[ast.Expression]:
     """Return the operands that the parser has put into several parts of a call.
 
     It does that for `CASE x WHEN …`, for BETWEEN and for comparisons of rows. The copies are the same object.
     """
     if node.name not in ("case", "and", "or"):
         return []
-    seen, shared = set[int](), dict[int, Any]()
+    seen, shared = set[int](), dict[int, ast.Expression]()
     for part in node.arguments[:-1:2] if node.name == "case" else node.arguments:
         operands = {id(each): each for each in _compared_operands(part)}
         shared |= {key: each for key, each in operands.items() if key in seen}
@@ -239,7 +254,7 @@ def _shared_operands(node: ast.Call) -> list[Any]:
     return list(shared.values())
 
 
-def _compared_operands(node: Any) -> Iterator[Any]:
+def _compared_operands(node: ast.Expression) -> Iterator[ast.Expression]:
     """Yield the operands of the comparisons in a condition, except those that cannot be volatile."""
     if isinstance(node, ast.Call) and node.name in ("and", "or"):
         for each in node.arguments:
@@ -253,5 +268,5 @@ def _compared_operands(node: Any) -> Iterator[Any]:
                 yield each
 
 
-def no_hook(_: Any) -> None:
+def no_hook(_: ast.Expression) -> None:
     """Leave every node to the binder."""

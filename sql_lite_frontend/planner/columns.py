@@ -31,7 +31,7 @@ def plan_row_update(
     referencing = (position for each in keys if not changed.isdisjoint(each) for position in each)
     old_positions = tuple(dict.fromkeys((*old_column_positions(table, indexes), *referencing)))
     row = (*(fields[each] for each in old_positions), *(assigned.get(i, field) for i, field in enumerate(fields)))
-    return plan.Update(table, None, old_positions, indexes, plan_checks(table, changed)), row
+    return plan.Update(table, plan.NO_ROWS, old_positions, indexes, plan_checks(table, changed)), row
 
 
 def generated_column_error(column: Column, location: int, identity_hint: str) -> SqlError:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
@@ -32,7 +32,7 @@ class QueryPlan:
     operation gives them a type of its own instead.
     """
 
-    root: Any
+    root: plan.Node
     columns: tuple[str, ...]
     unknowns: Mapping[int, Expression] = field(default_factory=dict)
 
@@ -40,6 +40,13 @@ class QueryPlan:
     def values(self) -> tuple[Expression, ...]:
         """The fields of the result, or the entries of `unknowns` in their place."""
         return tuple(self.unknowns.get(position, each) for position, each in enumerate(self.root.fields))
+
+
+class StatementPlan(NamedTuple):
+    """The plan of a whole statement, which may be a write, and the names of its result columns."""
+
+    root: plan.Root
+    columns: tuple[str, ...]
 
 
 @dataclass(slots=True)
@@ -122,7 +129,9 @@ class OuterScope:
     clause that contains the subquery.
     """
 
-    def __init__(self, context: PlanContext, scope: Scope, bind: Callable[[Any], Expression] | None = None) -> None:
+    def __init__(
+        self, context: PlanContext, scope: Scope, bind: Callable[[ast.Expression], Expression] | None = None
+    ) -> None:
         self._context = context
         self._scope = scope
         self._bind = bind

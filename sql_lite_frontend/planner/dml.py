@@ -25,7 +25,7 @@ from argosy.sql.planner.columns import (
     output_fields,
     plan_row_update,
 )
-from argosy.sql.planner.context import PlanContext, QueryPlan
+from argosy.sql.planner.context import PlanContext, StatementPlan
 from argosy.sql.planner.insert_rows import InsertRows
 from argosy.sql.planner.query.from_clause import FromPlanner, table_scan
 from argosy.sql.planner.query.outputs import expand_stars, output_names
@@ -46,7 +46,7 @@ class DmlPlanner:
         self._context = context
         self._dialect = Dialect.ARGOSY
 
-    def build(self, statement: ast.Insert | ast.Update | ast.Delete) -> QueryPlan:
+    def build(self, statement: ast.Insert | ast.Update | ast.Delete) -> StatementPlan:
         """Build the plan. Raises SqlError with the position in the text."""
         if not isinstance(statement, ast.Delete):
             self._dialect = statement.dialect
@@ -57,7 +57,7 @@ class DmlPlanner:
                 root = self._update(statement)
             case ast.Delete():
                 root = self._delete(statement)
-        return QueryPlan(root, () if root.returning is None else root.returning.names)
+        return StatementPlan(root, () if root.returning is None else root.returning.names)
 
     def _returning(
         self, statement: ast.Insert | ast.Update | ast.Delete, scope: Scope, fields: tuple[Field, ...]

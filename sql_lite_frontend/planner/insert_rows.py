@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
@@ -83,7 +82,7 @@ class InsertRows:
         row = tuple(values.get(each) or self._default(each) for each in range(len(self._columns)))
         return plan.Project(plan.Values(tuple(fields), tuple(zip(*columns, strict=True))), row, output_fields(row))
 
-    def _bind_cell(self, clause: ClauseBinder, position: int, cell: Any) -> Expression:
+    def _bind_cell(self, clause: ClauseBinder, position: int, cell: ast.Expression) -> Expression:
         if isinstance(cell, ast.Default):
             return self._default(position)
         return self._given_value(position, clause.bind(cell), cell.location)

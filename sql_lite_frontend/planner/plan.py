@@ -7,7 +7,6 @@ operators.
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, is_dataclass
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.rows import Row
@@ -15,7 +14,6 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import Count
-from argosy.sql.planner.system.nodes import SystemScan as SystemScan
 from argosy.sql.storage.catalog import Check, Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 
@@ -143,6 +141,25 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
 
 
 @dataclass(frozen=True, slots=True)
+class SystemScan:
+    """The rows of a system table in which the columns `keys` equal `values`. A hash index finds those rows.
+
+    `environment` is the parameter through which the scan reaches the session.
+    """
+
+    schema: str
+    name: str
+    fields: tuple[Field, ...]
+    environment: Expression
+    keys: tuple[Field, ...] = ()
+    values: tuple[Expression, ...] = ()
+
+    def __str__(self) -> str:
+        pairs = " and ".join(f"{key} = {value}" for key, value in zip(self.keys, self.values, strict=True))
+        return f"scan {self.schema}.{self.name}{pairs and f' where {pairs}'}"
+
+
+@dataclass(frozen=True, slots=True)
 class Values:
     """The rows of a VALUES list."""
 
@@ -150,23 +167,26 @@ class Values:
     rows: tuple[tuple[Expression, ...], ...]
 
 
+NO_ROWS = Values((), ())  # the source of a node that gets its rows later or from elsewhere
+
+
 class PassThrough:
     """The base class of nodes whose output has the same fields as their source."""
 
     __slots__ = ()
-    source: Any
+    source: "Node"
 
     @property
     def fields(self) -> tuple[Field, ...]:
         """The output fields."""
-        return tuple(self.source.fields)
+        return self.source.fields
 
 
 @dataclass(frozen=True, slots=True)
 class Filter(PassThrough):
     """The source rows for which `condition` is true."""
 
-    source: Any
+    source: "Node"
     condition: Expression
 
 
@@ -188,8 +208,8 @@ class Join:
     - `left_lookup` is the scan for looking up left rows if the right side has few keys.
     """
 
-    left: Any
-    right: Any
+    left: "Node"
+    right: "Node"
     outer: bool
     condition: Expression | None
     left_keys: tuple[Expression, ...] = ()
@@ -227,7 +247,7 @@ class Aggregate:
 class GroupBy:
     """An aggregation with one row per group: the keys, then the aggregates. Without keys it has exactly one row."""
 
-    source: Any
+    source: "Node"
     keys: tuple[Expression, ...]
     aggregates: tuple[Aggregate, ...]
     fields: tuple[Field, ...]
@@ -237,7 +257,7 @@ class GroupBy:
 class Project:
     """A projection, which evaluates `expressions` for each source row."""
 
-    source: Any
+    source: "Node"
     expressions: tuple[Expression, ...]
     fields: tuple[Field, ...]
 
@@ -246,7 +266,7 @@ class Project:
 class Distinct(PassThrough):
     """The source rows without duplicates, in order of first appearance."""
 
-    source: Any
+    source: "Node"
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,9 +276,9 @@ class Apply:
     The plan `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`.
     """
 
-    source: Any
+    source: "Node"
     kind: str  # as in `ast.Subquery`
-    query: Any
+    query: "Node"
     arguments: tuple[Expression, ...]
     positions: tuple[int, ...]
     result_field: Field
@@ -298,7 +318,7 @@ class InitPlan:
 
     name: str
     kind: str
-    query: Any
+    query: "Root"
     position: int
 
 
@@ -312,8 +332,8 @@ class SetOperation:
 
     operator: str
     all: bool
-    left: Any
-    right: Any
+    left: "Node"
+    right: "Node"
     fields: tuple[Field, ...]
 
 
@@ -330,7 +350,7 @@ class SortKey:
 class Sort(PassThrough):
     """A sort. If `limit_hint` is set, only that many leading rows are needed."""
 
-    source: Any
+    source: "Node"
     keys: tuple[SortKey, ...]
     limit_hint: Expression | None = None
 
@@ -339,7 +359,7 @@ class Sort(PassThrough):
 class Limit(PassThrough):
     """LIMIT and OFFSET. A limit that is None or evaluates to NULL means no limit."""
 
-    source: Any
+    source: "Node"
     limit: Expression | None
     offset: Expression | None
 
@@ -348,7 +368,7 @@ class Limit(PassThrough):
 class DistinctOn(PassThrough):
     """The first of each run of source rows with equal `keys`."""
 
-    source: Any
+    source: "Node"
     keys: tuple[Field, ...]
 
 
@@ -389,7 +409,7 @@ class WindowCall:
 class Window:
     """Window calls, whose `results` are appended to each row. The source is sorted by `partition`, then by `order`."""
 
-    source: Any
+    source: "Node"
     partition: tuple[Field, ...]
     order: tuple[SortKey, ...]
     calls: tuple[WindowCall, ...]
@@ -410,8 +430,8 @@ class Recursive:
 
     name: str
     all: bool
-    left: Any
-    right: Any
+    left: "Node"
+    right: "Node"
     position: int
     fields: tuple[Field, ...]
 
@@ -462,7 +482,7 @@ class ProjectSet:
     A call that has run out of rows is padded with NULLs. `ordinality`, if set, numbers the rows of each source row.
     """
 
-    source: Any
+    source: "Node"
     calls: tuple[SetCall, ...]
     ordinality: Field | None = None
 
@@ -485,8 +505,8 @@ class Lateral:
     `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`.
     """
 
-    source: Any
-    query: Any
+    source: "Node"
+    query: "Node"
     arguments: tuple[Expression, ...]
     positions: tuple[int, ...]
     outer: bool
@@ -566,7 +586,7 @@ class Insert:
     """An INSERT. The source produces complete rows in table column order."""
 
     table: Table
-    source: Any
+    source: "Node"
     checks: CheckConstraints | None = None
     conflict: OnConflict | None = None
     returning: Returning | None = None
@@ -587,7 +607,7 @@ class Update:
     """
 
     table: Table
-    source: Any
+    source: "Node"
     old_positions: tuple[int, ...]
     indexes: tuple[Index, ...]
     checks: CheckConstraints | None = None
@@ -600,7 +620,7 @@ class Delete:
     """A DELETE. Each source row has the values at `old_positions`: primary key, index and RETURNING columns."""
 
     table: Table
-    source: Any
+    source: "Node"
     old_positions: tuple[int, ...]
     returning: Returning | None = None
     joined: bool = False
@@ -630,9 +650,9 @@ def children(node: Root) -> list[Node]:
     return [node.source, node.query] if isinstance(node, Correlated) else [node.source]
 
 
-def walk(node: Root) -> Iterator[Any]:
+def walk(node: Root) -> Iterator[Root]:
     """Yield `node` and all nodes below it."""
-    stack = [node]
+    stack: list[Root] = [node]
     while stack:
         yield (node := stack.pop())
         stack += children(node)
@@ -671,7 +691,7 @@ class PreparedPlan:
     `nextval` or another function of the session. `param_types` includes the types inferred for UNKNOWN parameters.
     """
 
-    root: Any
+    root: Root
     columns: tuple[str, ...]
     init_plans: tuple[InitPlan, ...]
     extra_params: int
@@ -684,3 +704,9 @@ class PreparedPlan:
     def is_write(self) -> bool:
         """Whether the statement modifies rows."""
         return isinstance(self.root, Write)
+
+    @property
+    def write(self) -> Write:
+        """The root of a statement that modifies rows."""
+        assert isinstance(self.root, Write), "the statement must be a write"
+        return self.root

@@ -9,7 +9,7 @@ other parameter.
 from collections.abc import Sequence
 from dataclasses import replace
 from operator import getitem
-from typing import Any
+from typing import TypeGuard
 
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.errors import SqlError
@@ -65,7 +65,7 @@ class ClauseBinder:
         if self.pending_applies:
             raise SqlError("0A000", f"a correlated subquery is not supported in {clause_name}", location)
 
-    def _intercept(self, node: Any) -> Expression | None:
+    def _intercept(self, node: ast.Expression) -> Expression | None:
         expression = self._bind_outer_aggregate(node) if _is_aggregate(node) else None
         if expression is None and self._hook is not None:
             expression = self._hook(node)
@@ -90,14 +90,14 @@ class ClauseBinder:
             )
         return outer.aggregate(node) if uses_outer and used.keys().isdisjoint(self._scope.fields) else None
 
-    def _has_own_column(self, node: Any) -> bool:
+    def _has_own_column(self, node: ast.Expression) -> bool:
         """Return True if an expression plainly uses a column of this query. False proves nothing."""
         if isinstance(node, ast.Column):
             return any(each.name == node.name and node.table in ("", each.table) for each in self._scope.fields)
         parts = node.arguments if isinstance(node, ast.Call) else (node.argument,) if isinstance(node, ast.Cast) else ()
         return any(map(self._has_own_column, parts))
 
-    def _plan_subquery(self, node: ast.Subquery, width: int) -> tuple[Any, OuterScope]:
+    def _plan_subquery(self, node: ast.Subquery, width: int) -> tuple[plan.Node, OuterScope]:
         outer_scope = OuterScope(self._context, self._scope, self.bind)
         root = self._context.plan_query(self._context, node.query, outer_scope).root
         if node.kind != "exists" and len(root.fields) != width:
@@ -136,6 +136,7 @@ class ClauseBinder:
             )
         if node.kind == "array":
             return self._bind_array(root, outer_scope)
+        assert node.test is not None, "IN and ANY have a left operand"
         operands = node.test if isinstance(node.test, tuple) else (node.test,)
         site = self._context.site(node.operator, node.location)
         tests, root = _coerce_in_operands([self.bind(each) for each in operands], root, node, site)
@@ -149,20 +150,24 @@ class ClauseBinder:
             return Operation("any", arguments, Type.BOOLEAN, nullable, compare_any, strict=False)
         return Operation("row_among", (holder, *tests), Type.BOOLEAN, nullable, row_in_subquery, strict=False)
 
-    def _bind_array(self, root: Any, outer_scope: OuterScope) -> Expression:
+    def _bind_array(self, root: plan.Node, outer_scope: OuterScope) -> Expression:
         (column,) = root.fields
         value = Field("", column.type.array, False, declared=element_declared(column.declared))
         kind = "array of arrays" if column.type.element else "array"
         return _subquery_result(self._register_subquery(kind, root, outer_scope, value))
 
-    def _register_subquery(self, kind: str, root: Any, outer_scope: OuterScope, value: Field) -> Field | Parameter:
+    def _register_subquery(
+        self, kind: str, root: plan.Node, outer_scope: OuterScope, value: Field
+    ) -> Field | Parameter:
         """Register a subquery and return the holder of its result: a field if it is correlated, or else a parameter."""
         name = f"subquery {self._context.next_subquery_number()}"
         holder: Field | Parameter
         if outer_scope.correlated or outer_scope.inherited:
             holder = replace(value, name=name)
             positions = tuple(each.position for each in outer_scope.correlated.values())
-            self.pending_applies.append(plan.Apply(None, kind, root, tuple(outer_scope.correlated), positions, holder))
+            self.pending_applies.append(
+                plan.Apply(plan.NO_ROWS, kind, root, tuple(outer_scope.correlated), positions, holder)
+            )
         else:
             holder = self._context.new_parameter(value, name)
             self._context.init_plans.append(plan.InitPlan(name, kind, root, holder.position))
@@ -186,8 +191,7 @@ class ClauseBinder:
                     continue
                 for number, each in enumerate(context.init_plans):
                     if each.position == holder.position:
-                        query = plan.Limit(each.query.source if inner else each.query, row_limit(condition), None)
-                        context.init_plans[number] = replace(each, query=query)
+                        context.init_plans[number] = _limited(each, condition, replaces=inner is not None)
             elif referenced_fields(condition).keys() <= {*self._scope.fields, *(each.result_field for each in applies)}:
                 parameter = context.new_parameter(Field("", Type.BOOLEAN, False), "branch is taken")
                 for number, apply in enumerate(applies):
@@ -196,6 +200,14 @@ class ClauseBinder:
             else:
                 continue
             self._volatile[holder] = condition
+
+
+def _limited(init_plan: plan.InitPlan, condition: Expression, replaces: bool) -> plan.InitPlan:
+    """Return an uncorrelated subquery that runs only if a condition holds. `replaces` is as in `_with_condition`."""
+    query = init_plan.query
+    assert isinstance(query, plan.Node), "a subquery in an expression is not a write"
+    source = query.source if replaces and isinstance(query, plan.Limit) else query
+    return replace(init_plan, query=plan.Limit(source, row_limit(condition), None))
 
 
 def _with_condition(apply: plan.Apply, condition: Expression, parameter: Parameter, replaces: bool) -> plan.Apply:
@@ -207,13 +219,13 @@ def _with_condition(apply: plan.Apply, condition: Expression, parameter: Paramet
     return replace(apply, query=query, arguments=arguments, positions=positions)
 
 
-def _is_aggregate(node: Any) -> bool:
+def _is_aggregate(node: ast.Expression) -> TypeGuard[ast.Call]:
     if type(node) is not ast.Call or (node.name in ("min", "max") and len(node.arguments) != 1):
         return False
     return node.name in rules_of(node.dialect).aggregates
 
 
-def _aggregate_operands(node: ast.Call) -> list[Any]:
+def _aggregate_operands(node: ast.Call) -> list[ast.Expression]:
     """Return the arguments of an aggregate, its FILTER and its sort keys."""
     operands = [each.expression for each in node.order_by]
     for each in node.arguments:
@@ -226,8 +238,8 @@ def _subquery_result(holder: Field | Parameter) -> Operation:
 
 
 def _coerce_in_operands(
-    tests: Sequence[Expression], root: Any, node: ast.Subquery, site: Site
-) -> tuple[tuple[Expression, ...], Any]:
+    tests: Sequence[Expression], root: plan.Node, node: ast.Subquery, site: Site
+) -> tuple[tuple[Expression, ...], plan.Node]:
     """Coerce the left operands of IN or ANY and the subquery's columns to comparable types."""
     rules, pairs = rules_of(node.dialect), zip(tests, root.fields, strict=True)
     coerced, cells = zip(*(rules.comparable(test, cell, site) for test, cell in pairs), strict=True)

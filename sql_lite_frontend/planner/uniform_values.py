@@ -7,7 +7,7 @@ parameters, and one expression converts them all.
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
 from argosy.sql.base.types import Type, TypeInfo
@@ -23,35 +23,56 @@ class UniformColumn(NamedTuple):
 
     cells: Sequence[Expression]
     field: Field
-    value: Any
+    value: ast.Expression
 
 
 def uniform_column(
-    cells: Sequence[Any], param_types: Sequence[TypeInfo], infer: Callable[[Any], object]
+    cells: Sequence[ast.Expression], param_types: Sequence[TypeInfo], infer: Callable[[ast.Expression], object]
 ) -> UniformColumn | None:
     """Return the uniform form of a column, if it has one. `infer` binds a cell, which gives its parameter a type."""
-    given = [each for each in cells if type(each) is not ast.Constant or each.value is not None]
+    given = [each for each in cells if not _is_null(each)]
     forms = {(each.type, each.declared) if type(each) is ast.Cast else None for each in given}
     if len(forms) != 1:
         return None
-    leaves = [each.argument if type(each) is ast.Cast else each for each in cells]
-    others = [each for each in leaves if type(each) is not ast.Constant or each.value is not None]
-    kinds = set(map(type, others))
-    if kinds == {ast.Constant}:
-        info = _literal_type(others)
-    elif kinds == {ast.Parameter} and type(given[0].argument if None not in forms else given[0]) is ast.Parameter:
-        info = _parameter_type([each.name for each in others], param_types, lambda: infer(given[0]))
-    else:
+    leaves = list(map(_uncast, cells))
+    if (info := _leaf_type(given[0], leaves, param_types, infer)) is None:
         return None
-    if info is None:
-        return None
-    bare = [
-        Constant(each.value, info.type) if type(each) is ast.Constant else Parameter(each.name, info.type, True)
-        for each in leaves
-    ]
+    bare = [_bare(each, info.type) for each in leaves]
     field = Field("value", info.type, True, literal=True, declared=info.declared)
     value = ast.ResolvedColumn(field, given[0].location)
-    return UniformColumn(bare, field, value if None in forms else replace(given[0], argument=value))
+    return UniformColumn(bare, field, replace(given[0], argument=value) if type(given[0]) is ast.Cast else value)
+
+
+def _is_null(cell: ast.Expression) -> bool:
+    return type(cell) is ast.Constant and cell.value is None
+
+
+def _uncast(cell: ast.Expression) -> ast.Expression:
+    return cell.argument if type(cell) is ast.Cast else cell
+
+
+def _bare(leaf: ast.Expression, kind: Type) -> Expression:
+    if type(leaf) is ast.Constant:
+        return Constant(leaf.value, kind)
+    assert type(leaf) is ast.Parameter and isinstance(leaf.name, int), "a uniform column has no other leaves"
+    return Parameter(leaf.name, kind, True)
+
+
+def _leaf_type(
+    first: ast.Expression,
+    leaves: Sequence[ast.Expression],
+    param_types: Sequence[TypeInfo],
+    infer: Callable[[ast.Expression], object],
+) -> TypeInfo | None:
+    """Return the common type of the leaves, if they are all literals or all parameters, apart from NULLs."""
+    literals = [each for each in leaves if type(each) is ast.Constant]
+    typed = [each for each in literals if each.value is not None]
+    if len(literals) == len(leaves):
+        return _literal_type(typed) if typed else None
+    positions = [each.name for each in leaves if type(each) is ast.Parameter and isinstance(each.name, int)]
+    if typed or len(literals) + len(positions) < len(leaves) or type(_uncast(first)) is not ast.Parameter:
+        return None
+    return _parameter_type(positions, param_types, lambda: infer(first))
 
 
 def _literal_type(literals: Sequence[ast.Constant]) -> TypeInfo | None:

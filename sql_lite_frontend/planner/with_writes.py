@@ -5,14 +5,13 @@ Each such write is an `InitPlan`. It runs once, before the statement, and its RE
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.context import PlanContext, QueryPlan
+from argosy.sql.planner.context import PlanContext, StatementPlan
 from argosy.sql.planner.query.outputs import output_field
 
 # The kinds of `InitPlan`. A later part of the statement reads the table of a hidden write, and must not see the change.
@@ -20,11 +19,14 @@ WRITE, HIDDEN_WRITE = "write", "hidden write"
 
 
 def plan_with_writes(
-    statement: ast.WithWrites, context: PlanContext, plan_part: Callable[[Any, PlanContext], QueryPlan]
-) -> QueryPlan:
+    statement: ast.WithWrites,
+    context: PlanContext,
+    plan_part: Callable[[ast.Query | ast.Write, PlanContext], StatementPlan],
+) -> StatementPlan:
     """Plan the writes, and return the plan of the main statement. Raises SqlError."""
     for name, write in statement.writes:
         root = _checked(plan_part(write, context), write, context).root
+        assert isinstance(root, plan.Write), "a write has the plan of a write"
         columns = () if root.returning is None else zip(root.returning.expressions, root.returning.names, strict=True)
         position = context.new_parameter(Field("", Type.NULL, False), name).position
         fields = tuple(replace(output_field(*each), literal=False) for each in columns)
@@ -33,21 +35,21 @@ def plan_with_writes(
     main = _checked(plan_part(statement.statement, context), statement.statement, context)
     read_later = _tables_read(main.root)
     for position, each in reversed(list(enumerate(context.init_plans))):
-        if each.kind == WRITE and each.query.table.name in read_later:
+        if isinstance(each.query, plan.Write) and each.query.table.name in read_later:
             context.init_plans[position] = replace(each, kind=HIDDEN_WRITE)
         read_later |= _tables_read(each.query)
     return main
 
 
-def _checked(part: QueryPlan, statement: Any, context: PlanContext) -> QueryPlan:
+def _checked(part: StatementPlan, statement: ast.Query | ast.Write, context: PlanContext) -> StatementPlan:
     """Raise 0A000 if an UPDATE or a DELETE reads a table that is already written. It needs the current rows."""
     if isinstance(statement, ast.Update | ast.Delete):
-        written = {each.query.table.name for each in context.init_plans if each.kind == WRITE}
+        written = {each.query.table.name for each in context.init_plans if isinstance(each.query, plan.Write)}
         for name in sorted(written & _tables_read(part.root)):
             message = f"an UPDATE or DELETE that reads {name} after a WITH query has changed it is not supported"
             raise SqlError("0A000", message, statement.table.location, "use several statements in a transaction")
     return part
 
 
-def _tables_read(root: plan.Node) -> set[str]:
+def _tables_read(root: plan.Root) -> set[str]:
     return {each.table.name for each in plan.walk(root) if isinstance(each, plan.Scan)}

@@ -41,7 +41,7 @@ RECEIVED_BYTES = 1 << 20  # The data for a retry is kept in memory up to this si
 
 def _options(statement: Copy, style: TextStyle) -> CopyOptions | None:
     """Return the options of the text and CSV formats, or None for the binary format. Raises SqlError."""
-    if statement.options.get("format", "").lower() != "binary":
+    if str(statement.options.get("format")).lower() != "binary":
         given = {"encoding": find_encoding(style.client_encoding).codec, **statement.options}
         return build_options(given, statement.is_from)
     for name in statement.options.keys() - {"format", "encoding"}:

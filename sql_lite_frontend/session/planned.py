@@ -30,10 +30,9 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.planner.plan import PreparedPlan, Write
 from argosy.sql.planner.stored.enums import resolve_enums, resolve_parameters
 from argosy.sql.planner.stored.views import expand_views, load_views
-from argosy.sql.planner.with_writes import HIDDEN_WRITE, WRITE
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
 from argosy.sql.session.loading import respect_fence
@@ -88,7 +87,7 @@ def execute_planned(
     if type(parsed.statement) is ast.WithWrites:
         return (yield from _run_with_writes(compiled, params, schema, engine, state))
     if compiled.writer is not None and len(schema.version or b"") > VERSION_BYTES:
-        yield from respect_fence(schema, compiled.prepared.root.table.name, engine, state)
+        yield from respect_fence(schema, compiled.prepared.write.table.name, engine, state)
     if compiled.writer is not None and (loading := as_loading(transaction)):
         yield from loading.checkpoint()
         if is_bulk_insert(compiled.prepared.root, state, loading):
@@ -138,7 +137,7 @@ def _run(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: T
     source, columns = compiled.factory(execution), compiled.prepared.columns
     if compiled.writer is not None:
         written = yield from compiled.writer.execute(source, execution, schema, state)
-        state.table_sizes.note_write(compiled.prepared.root.table, written.count)
+        state.table_sizes.note_write(compiled.prepared.write.table, written.count)
         returned = written.rows if columns else None
         return Result(columns, written.count, returned, None, compiled.column_types, written.last_row_id)
     rows = yield from source.next()
@@ -164,8 +163,8 @@ def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, s
 def _run_with_writes(
     compiled: Executable, params: tuple[Any, ...], schema: Schema, engine: EngineResources, state: TransactionState
 ) -> Coro[Result]:
-    writes = [each.query for each in compiled.prepared.init_plans if each.kind in (WRITE, HIDDEN_WRITE)]
-    for each in writes if compiled.writer is None else (*writes, compiled.prepared.root):
+    writes = [each.query for each in compiled.prepared.init_plans if isinstance(each.query, Write)]
+    for each in writes if compiled.writer is None else (*writes, compiled.prepared.write):
         yield from respect_fence(schema, each.table.name, engine, state)
     if loading := as_loading(state.transaction):
         yield from loading.checkpoint()
@@ -196,7 +195,7 @@ def execute_batches(
             compiled = schema.cache_plan(cache_key, compile_bulk_plan(prepared))
         assert compiled.writer is not None, "executemany requires a statement that writes"
         plans.append((compiled, compiled.writer))
-        state.table_sizes.note_write(compiled.prepared.root.table, len(batch.param_rows))
+        state.table_sizes.note_write(compiled.prepared.write.table, len(batch.param_rows))
     if not plans:
         return 0
     if plans[0][0].bulk_rows is not None:

@@ -29,7 +29,7 @@ def compile_action(link: Link, action: str, parent_deleted: bool) -> Action:
 def _compile_delete(link: Link) -> Action:
     child = link.child
     old_positions = old_column_positions(child, child.indexes)
-    writer, old_values = RowWriter(plan.Delete(child, None, old_positions), child), tuple_getter(old_positions)
+    writer, old_values = RowWriter(plan.Delete(child, plan.NO_ROWS, old_positions), child), tuple_getter(old_positions)
 
     def run(buffer: WriteBuffer, rows: Rows, _: Mapping[Value, Value | None], __: TransactionState) -> None:
         writer.delete(buffer, list(map(old_values, rows)))

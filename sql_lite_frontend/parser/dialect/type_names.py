@@ -1,9 +1,8 @@
 """Reading of type names. sqlglot knows only some of them, and merges names that have different meanings."""
 
-from typing import Any
-
 from sqlglot import exp
-from sqlglot.tokenizer_core import TokenType
+from sqlglot.parser import Parser
+from sqlglot.tokenizer_core import Token, TokenType
 
 from argosy.sql.base.datatypes.registry import REFUSED_TYPE_NAMES, TYPE_NAMES
 
@@ -11,7 +10,7 @@ _NAMES = frozenset((*TYPE_NAMES, *REFUSED_TYPE_NAMES))
 _PREFIXES = frozenset(" ".join(name.split()[: count + 1]) for name in _NAMES for count in range(name.count(" ") + 1))
 
 
-def read_type(parser: Any, in_expression: bool) -> exp.DataType | None:
+def read_type(parser: Parser, in_expression: bool) -> exp.DataType | None:
     """Read a type if one is next, and return a node whose `meta` has its upper-case `name` and its `sizes`.
 
     In an expression, a word such as `date` is a type only if a literal follows it. Otherwise it is a name.
@@ -35,7 +34,7 @@ def read_type(parser: Any, in_expression: bool) -> exp.DataType | None:
     return data_type
 
 
-def _longest_name(tokens: list[Any], start: int) -> tuple[str, list[str], int]:
+def _longest_name(tokens: list[Token], start: int) -> tuple[str, list[str], int]:
     """Return the longest type name at `start`, its sizes and its end. Sizes can be inside, as in INT(11) UNSIGNED."""
     name, index, sizes = tokens[start].text.upper(), start + 1, list[str]()
     if index + 1 < len(tokens) and tokens[index].token_type is TokenType.DOT:

@@ -135,7 +135,9 @@ def _delete(translator: Translator, fields: Node) -> ast.Delete:
     return ast.Delete(table, translator.optional(fields.get("whereClause")), _returning(translator, fields), others)
 
 
-def _write_rule(translate: Callable[[Translator, Node], ast.Write], tag: str, *known: str) -> Rule:
+def _write_rule(
+    translate: Callable[[Translator, Node], ast.Write], tag: str, *known: str
+) -> Rule[tuple[ast.Query | ast.Write, str]]:
     def with_ctes(translator: Translator, fields: Node) -> tuple[ast.Write, str]:
         if "withClause" not in fields:
             return translate(translator, fields), tag
@@ -155,7 +157,9 @@ def main_statement(translator: Translator, node: Node) -> tuple[Planned, str]:
 
     def add_write(name: str, write: Node) -> ast.Query:
         key = f"{name} {len(writes)}"  # A recursive query may have the same name.
-        writes.append((key, translator.apply(RULES, write)[0]))
+        statement, _ = translator.apply(RULES, write)
+        assert isinstance(statement, ast.Write), "a query in WITH is not a write"
+        writes.append((key, statement))
         return ast.Select((ast.SelectItem(ast.Star(""), ""),), ast.WorkTable(key, name), dialect=POSTGRES)
 
     translator.queries.main = MainStatement(unwrap(node)[1], add_write)
@@ -164,7 +168,7 @@ def main_statement(translator: Translator, node: Node) -> tuple[Planned, str]:
 
 
 # The statements that have a plan. Each translation returns the statement and its command tag.
-RULES = {
+RULES: dict[str, Rule[tuple[ast.Query | ast.Write, str]]] = {
     "SelectStmt": rule(_select, *QUERY_FIELDS),
     "InsertStmt": _write_rule(_insert, "INSERT", "cols", "selectStmt", "onConflictClause", "override"),
     "UpdateStmt": _write_rule(_update, "UPDATE", "targetList", "whereClause", "fromClause"),

@@ -9,7 +9,7 @@ from argosy.sql.base.system.relations import PG_CATALOG, find_system_relation, s
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import cast, column_type
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, rule, strings, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, rule, strings, unsupported
 from argosy.sql.parser.pg_query.output_names import output_name
 
 if TYPE_CHECKING:
@@ -107,7 +107,7 @@ def _join(translator: "Translator", fields: Node) -> ast.JoinedTable:
     return ast.JoinedTable(source, (*joins, join), *_alias(fields), source.location)
 
 
-_RULES = {
+_RULES: dict[str, Rule[ast.FromItem]] = {
     "RangeVar": rule(_table, "catalogname", "schemaname", "relname", "inh", "relpersistence", "alias"),
     "RangeSubselect": rule(_subquery, "subquery", "alias", "lateral"),
     "RangeFunction": rule(_function, "functions", "alias", "lateral", "ordinality", "is_rowsfrom", "coldeflist"),

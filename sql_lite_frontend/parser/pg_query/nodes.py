@@ -7,7 +7,7 @@ rejected by name, so that no syntax is silently ignored.
 
 import re
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias, TypeVar
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 Tree: TypeAlias = Any  # any part of the JSON
 Node = dict[str, Tree]
+T = TypeVar("T")
 
 POSTGRES = Dialect.POSTGRES
 SCHEMAS = ("public", "pg_catalog", "information_schema")
@@ -41,14 +42,14 @@ _WORD = re.compile(r"[A-Z]?[a-z]+")
 _FILLER_WORDS = ("stmt", "expr", "clause", "constructor")
 
 
-class Rule(NamedTuple):
+class Rule(NamedTuple, Generic[T]):
     """The translation of one kind of node, which takes the translator and the node's fields."""
 
-    translate: Callable[["Translator", Node], Any]
+    translate: Callable[["Translator", Node], T]
     fields: frozenset[str]
 
 
-def rule(translate: Callable[["Translator", Node], Any], *fields: str) -> Rule:
+def rule(translate: Callable[["Translator", Node], T], *fields: str) -> Rule[T]:
     """Return the rule for a translation that understands `fields`."""
     return Rule(translate, frozenset((*fields, "location")))
 

@@ -82,8 +82,7 @@ def _statement(translator: Translator, node: Node) -> Tagged:
     if kind in dml.RULES:
         return dml.main_statement(translator, node)
     if kind in session.RULES:
-        translated: Tagged = translator.apply(session.RULES, node)
-        return translated
+        return translator.apply(session.RULES, node)
     if kind == "DoStmt":
         return do_statement(fields)
     if kind == "MergeStmt":

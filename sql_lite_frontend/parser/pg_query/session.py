@@ -9,7 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, rule, strings, unsupported, unwrap
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, rule, strings, unsupported, unwrap
 from argosy.sql.parser.pg_query.schema import databases
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.statement import Statement, Tagged
@@ -216,7 +216,7 @@ def _lock(translator: Translator, fields: Node) -> Tagged:
     return postgres_ast.NoEffect(tables, in_transaction=True), "LOCK TABLE"
 
 
-RULES = {
+RULES: dict[str, Rule[Tagged]] = {
     "TransactionStmt": rule(_transaction, "kind", "options", "savepoint_name", "gid", "chain"),
     "VariableSetStmt": rule(_set, "kind", "name", "args", "is_local"),
     "VariableShowStmt": rule(_show, "name"),

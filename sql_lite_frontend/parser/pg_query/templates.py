@@ -15,11 +15,13 @@ from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LONG_STATEMENT_CHARS, STATEMENT_CACHE_SIZE
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.values import INT4_MAX
 from argosy.sql.parser.pg_query.script import PostgresStatement, parse_script
 from argosy.sql.parser.query.lowering import NEGATED
+from argosy.sql.parser.statement import Statement
 
 LIST_ITEMS_MAX = 16  # A longer IN list is faster as a set of constants.
 
@@ -59,7 +61,7 @@ class Templates:
     def __init__(self) -> None:
         self._by_shape = StatementCache()
 
-    def match(self, text: str) -> tuple[Template, list[Any]] | None:
+    def match(self, text: str) -> tuple[Template, list[Value]] | None:
         """Return the template of a text and the values of its parameters, or None if it has none.
 
         The value of a quoted literal is its text, which the caller decodes once it knows the parameter's type.
@@ -90,7 +92,7 @@ def _kind(literal: str) -> str:
     return "int4" if value <= INT4_MAX else "int8" if value > INT4_MAX + 1 else "int4 if negative"
 
 
-def _value(literal: str, is_negative: bool) -> Any:
+def _value(literal: str, is_negative: bool) -> Value:
     if literal[0] == "'":
         return literal[1:-1].replace("''", "'")
     if "." not in literal:
@@ -131,7 +133,7 @@ def _only_statement(text: str) -> PostgresStatement | None:
     return script[0] if len(script) == 1 else None
 
 
-def _liftable(statement: Any) -> Iterator[ast.Constant]:
+def _liftable(statement: Statement) -> Iterator[ast.Constant]:
     """Yield the literals that can be parameters."""
     if isinstance(statement, ast.Insert):
         for row in statement.rows:
@@ -146,7 +148,7 @@ def _liftable(statement: Any) -> Iterator[ast.Constant]:
         yield from _in_condition(statement.where)
 
 
-def _in_condition(node: Any) -> Iterator[ast.Constant]:
+def _in_condition(node: ast.Expression | None) -> Iterator[ast.Constant]:
     if not isinstance(node, ast.Call):
         return
     if node.name in ("and", "or", "not"):
@@ -161,7 +163,7 @@ def _beside_column(node: ast.Call) -> Iterator[ast.Constant]:
         yield from _literals(node.arguments[1:])
 
 
-def _literals(values: Sequence[Any]) -> Iterator[ast.Constant]:
+def _literals(values: Sequence[ast.Expression]) -> Iterator[ast.Constant]:
     """Yield the values that are literals, and the literals of those that have the form `literal::type`."""
     for each in values:
         literal = each.argument if isinstance(each, ast.Cast) and each.location > each.argument.location else each

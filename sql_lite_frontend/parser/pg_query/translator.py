@@ -3,8 +3,8 @@
 import re
 from array import array
 from bisect import bisect_left
-from collections.abc import Collection, Iterable
-from typing import Any
+from collections.abc import Collection, Iterable, Mapping
+from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX
@@ -16,7 +16,8 @@ from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, syntax_name, 
 from argosy.sql.parser.pg_query.queries import QueryTranslator
 from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
 
-_EXPRESSION_RULES: dict[str, Rule] = {
+T = TypeVar("T")
+_EXPRESSION_RULES: dict[str, Rule[ast.Expression]] = {
     **values.RULES,
     **casts.RULES,
     **operators.RULES,
@@ -67,7 +68,7 @@ class Translator(ExpressionBudget):
         location = self.location(fields[name]) if isinstance(fields[name], dict) else -1
         return unsupported(f"{syntax_name(name)} in {context}", self.location(fields) if location < 0 else location)
 
-    def apply(self, rules: dict[str, Rule], node: Node) -> Any:
+    def apply(self, rules: Mapping[str, Rule[T]], node: Node) -> T:
         """Translate a node by the rule for its kind. Raises 0A000 if there is none, or if it lacks a field."""
         ((kind, fields),) = node.items()
         rule = rules.get(kind)
@@ -87,19 +88,19 @@ class Translator(ExpressionBudget):
                 raise expression_too_deep(self.location(node))
             self._max_depth = depth
         self._node_count += 1
-        result: ast.Expression = self.apply(_EXPRESSION_RULES, node)
+        result = self.apply(_EXPRESSION_RULES, node)
         self._depth = depth - 1
         return result
 
-    def expressions(self, nodes: Iterable[Node] | None) -> tuple[Any, ...]:
+    def expressions(self, nodes: Iterable[Node] | None) -> tuple[ast.Expression, ...]:
         """Translate a list of expressions, which may be absent."""
         return tuple([self.expression(each) for each in nodes or ()])
 
-    def optional(self, node: Node | None) -> Any | None:
+    def optional(self, node: Node | None) -> ast.Expression | None:
         """Translate an expression that may be absent."""
         return None if node is None else self.expression(node)
 
-    def repeated(self, node: Node, copies: int) -> Any:
+    def repeated(self, node: Node, copies: int) -> ast.Expression:
         """Translate an expression that appears `copies` times in the AST, and count every copy."""
         before = self._node_count
         expression = self.expression(node)

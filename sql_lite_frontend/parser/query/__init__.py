@@ -3,7 +3,6 @@
 expressions.py   the conversion of window calls, row values, ANY and ALL from sqlglot
 budget.py        the limits on the size of the AST, and the scope of WITH queries
 lowering.py      the rewrites of collations, quantifiers and aggregate calls
-value_ast.py     the AST classes of literals, parameters, columns, casts and window frames
 row_values.py    comparisons of row values, rewritten as comparisons of their columns
 recursion.py     the form of a recursive WITH query
 """

@@ -1,7 +1,5 @@
 """Parsing of ALTER TABLE, ALTER VIEW and ALTER INDEX."""
 
-from typing import Any
-
 from argosy.sql.parser import ast
 from argosy.sql.parser.functions_and_casts import parse_column_type
 from argosy.sql.parser.schema import changes
@@ -45,7 +43,7 @@ def _rename(reader: TokenReader, target_kind: str) -> changes.Rename:
     return changes.Rename(kind, member, reader.column())
 
 
-def _action(reader: TokenReader, kind: str, table: ast.TableName) -> Any:
+def _action(reader: TokenReader, kind: str, table: ast.TableName) -> changes.Action | None:
     """Read one action. Returns None if it has no effect."""
     if reader.accept_any(*NO_EFFECT_WITH_NAME):
         reader.name()
@@ -96,7 +94,7 @@ def _drop(reader: TokenReader) -> changes.DropMember:
     return changes.DropMember(kind, reader.column(), if_exists, read_cascade(reader))
 
 
-def _alter_column(reader: TokenReader, column: ast.Column) -> Any:
+def _alter_column(reader: TokenReader, column: ast.Column) -> changes.Action | None:
     if reader.accept_any("SET DATA TYPE", "TYPE"):
         kind, _, declared = parse_column_type(reader.parse("types")[0], column.location)
         definition = ast.ColumnDef(column.name, kind, False, None, column.location, declared)

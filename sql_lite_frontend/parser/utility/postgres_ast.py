@@ -5,7 +5,6 @@ Transaction control, savepoints, SET, RESET and SHOW use the classes of session_
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
@@ -54,7 +53,7 @@ class Prepare:
 
     name: str
     types: tuple[TypeInfo, ...]
-    statement: Any
+    statement: ast.Query | ast.Write | ast.WithWrites
     parameter_count: int
     tag: str
 
@@ -64,7 +63,7 @@ class Execute:
     """An EXECUTE statement, with an expression for each parameter."""
 
     name: str
-    arguments: tuple[Any, ...]
+    arguments: tuple[ast.Expression, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,9 +90,9 @@ class Copy:
 
     table: ast.TableName | None
     columns: tuple[ast.Column, ...]
-    query: Any | None
+    query: ast.Query | ast.Write | None
     is_from: bool
-    options: Mapping[str, Any]
+    options: Mapping[str, str | tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,9 +1,8 @@
 """Parsing of CREATE, ALTER and DROP SEQUENCE."""
 
-from typing import Any
-
 from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.parser import ast
 from argosy.sql.parser.tokens import TokenReader
@@ -19,7 +18,7 @@ NUMBER_OPTIONS = {
     "CACHE": "cache",
     "RESTART WITH": "restart",
 }
-FIXED_OPTIONS: dict[str, tuple[str, Any]] = {
+FIXED_OPTIONS: dict[str, tuple[str, Value]] = {
     "NO MINVALUE": ("minimum", None),
     "NO MAXVALUE": ("maximum", None),
     "NO CYCLE": ("cycle", False),
@@ -64,7 +63,7 @@ def _alter_sequence(reader: TokenReader) -> ast.AlterSequence:
 
 def read_sequence_options(reader: TokenReader) -> ast.SequenceOptions:
     """Read as many sequence options as follow."""
-    options: dict[str, Any] = {}
+    options: dict[str, Value] = {}
     while True:
         location, option = reader.location, _read_option(reader)
         if option is None:
@@ -74,7 +73,7 @@ def read_sequence_options(reader: TokenReader) -> ast.SequenceOptions:
         options[option[0]] = option[1]
 
 
-def _read_option(reader: TokenReader) -> tuple[str, Any] | None:
+def _read_option(reader: TokenReader) -> tuple[str, Value] | None:
     if phrase := reader.accept_any(*FIXED_OPTIONS):
         return FIXED_OPTIONS[phrase]
     if phrase := reader.accept_any(*NUMBER_OPTIONS):

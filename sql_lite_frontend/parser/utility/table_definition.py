@@ -4,7 +4,6 @@ The grammar is the union of PostgreSQL's and SQLite's. An option is skipped only
 """
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.integers import SMALLINT
 from argosy.sql.base.errors import SqlError
@@ -104,7 +103,7 @@ def _skip_storage_option(reader: TokenReader) -> bool:
     return True
 
 
-def read_expression(reader: TokenReader, context: str, rule: str = "bitwise") -> tuple[Any, str]:
+def read_expression(reader: TokenReader, context: str, rule: str = "bitwise") -> tuple[ast.Expression, str]:
     """Read an expression for the catalog, and return it with its source text. `context` names the clause."""
     start = reader.index
     parsed, text = reader.parse(rule)
@@ -114,7 +113,7 @@ def read_expression(reader: TokenReader, context: str, rule: str = "bitwise") ->
     return convert_stored_expression(parsed, text, context), text
 
 
-def _bracketed_expression(reader: TokenReader, context: str) -> tuple[Any, str]:
+def _bracketed_expression(reader: TokenReader, context: str) -> tuple[ast.Expression, str]:
     """Read an expression in parentheses, which its text includes."""
     start = reader.index
     reader.expect("(")

@@ -1,7 +1,6 @@
 """Binding of `array_agg`. Aggregates skip NULL inputs, so each value is passed in a tuple."""
 
 from collections.abc import Callable
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.errors import SqlError
@@ -21,7 +20,7 @@ def _misplaced(_: Arguments, site: Site) -> Expression:
     raise SqlError("42803", message, site.location)
 
 
-def bind_array_agg(node: ast.Call, bind: Callable[[Any], Expression]) -> tuple[plan.Aggregate, Field]:
+def bind_array_agg(node: ast.Call, bind: Callable[[ast.Expression], Expression]) -> tuple[plan.Aggregate, Field]:
     """Return the aggregate for a call, and the field of its result. `bind` binds an expression over the input rows."""
     if len(node.arguments) != 1:
         raise SqlError("42883", "array_agg takes exactly one argument", node.location)

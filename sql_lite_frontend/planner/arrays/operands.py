@@ -1,11 +1,11 @@
 """The types of array arguments, and the compilation of expressions that are applied to each element."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter
@@ -49,7 +49,7 @@ def convert_arguments(args: Arguments, roles: str, site: Site) -> tuple[Argument
         raise undefined_call(args, site) if error.state in ("42804", "42846") else error from None
 
 
-def to_function(body: Expression, inputs: Sequence[Field]) -> tuple[Callable[..., Any], Arguments]:
+def to_function(body: Expression, inputs: Sequence[Field]) -> tuple[Callable[..., Value], Arguments]:
     """Compile an expression over `inputs`, and return it with the parameters that it uses, such as the environment.
 
     The function takes the values of the inputs, and then those of the parameters.
@@ -67,7 +67,7 @@ def map_elements(array: Expression, element: Field, body: Expression) -> Express
         return array
     function, used = to_function(body, (element,))
 
-    def apply(values: Any, *rest: Any) -> Any:
+    def apply(values: Value, *rest: Value) -> Value:
         return None if values is None else values.map(lambda each: function(each, *rest))
 
     return Operation(f"each {body}", (array, *used), body.type.array, array.nullable, apply, strict=False)
@@ -78,9 +78,9 @@ def computed_once(array: Expression) -> Expression:
     if not isinstance(array, Operation) or nodes.referenced_fields(array) or nodes.is_volatile(array):
         return array
     function, used = to_function(array, ())
-    latest: tuple[tuple[Any, ...], Any] | None = None
+    latest: tuple[Row, Value] | None = None
 
-    def compute(*values: Any) -> Any:
+    def compute(*values: Value) -> Value:
         nonlocal latest
         known = latest  # Several threads may run the plan.
         if known is None or any(old is not new for old, new in zip(known[0], values, strict=True)):

@@ -2,13 +2,14 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array, stack
 from argosy.sql.base.datatypes.builtin.arrays import element_declared
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.arrays import elements, shapes, text
@@ -37,7 +38,7 @@ class Polymorphic(NamedTuple):
 
     roles: tuple[str, ...]
     result: str
-    compute: Callable[..., Any]
+    compute: Callable[..., Value]
     strict: bool = True
 
 
@@ -60,7 +61,7 @@ POLYMORPHIC = {
 CONTAINMENT = {"@>": elements.contains, "<@": elements.is_contained, "&&": elements.overlaps}
 
 
-def _call(name: str, args: Arguments, result: TypeInfo, compute: Callable[..., Any], strict: bool) -> Operation:
+def _call(name: str, args: Arguments, result: TypeInfo, compute: Callable[..., Value], strict: bool) -> Operation:
     return Operation(name, args, result.type, True, compute, strict=strict, declared=result.declared)
 
 

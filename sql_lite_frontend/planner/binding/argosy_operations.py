@@ -266,9 +266,8 @@ def _in_list(test: Expression, items: tuple[Expression, ...], location: int) -> 
 def membership(parts: Sequence[Expression]) -> Expression:
     """Combine the equalities of an IN list."""
     pairs = [part.arguments for part in parts if isinstance(part, Operation)]
-    if all(isinstance(right, Constant) and right.value is not None and left == pairs[0][0] for left, right in pairs):
-        values = frozenset(right.value for _, right in pairs)
-        constants = tuple(right for _, right in pairs)
+    constants = [right for left, right in pairs if isinstance(right, Constant) and left == pairs[0][0]]
+    if len(constants) == len(pairs) and None not in (values := frozenset(each.value for each in constants)):
         return Operation("in", (pairs[0][0], *constants), Type.BOOLEAN, pairs[0][0].nullable, values.__contains__)
     return Operation("or", tuple(parts), Type.BOOLEAN, any(each.nullable for each in parts))
 

@@ -9,11 +9,11 @@ SQLite's date functions read the clock only if their time value is `'now'` or is
 from collections.abc import Callable
 from functools import partial
 from operator import attrgetter
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.temporal import to_timestamptz
 from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
 from argosy.sql.base.values import micros_to_timestamp
@@ -41,8 +41,8 @@ CLOCK_KEYWORDS = {
 }
 
 
-def _reading(name: str, seconds: Callable[[Any], float], environment: EnvironmentSource) -> Expression:
-    def read(value: sources.Environment) -> Any:
+def _reading(name: str, seconds: Callable[[sources.Environment], float], environment: EnvironmentSource) -> Expression:
+    def read(value: sources.Environment) -> Value:
         return to_timestamptz(micros_to_timestamp(round(seconds(value) * 1e6)))
 
     return Operation(name, (environment(),), Type.TIMESTAMPTZ, False, read, volatile=name == "clock_timestamp")
@@ -113,7 +113,7 @@ def _age(args: Arguments, site: Site) -> Expression | None:
     return bind_overloaded((cast(transaction_time(site.environment), Type.DATE, site.location), *args), site)
 
 
-def _random(types: tuple[Type, ...], sql_type: Type, function: Callable[..., Any], *names: str) -> Form:
+def _random(types: tuple[Type, ...], sql_type: Type, function: Callable[..., Value], *names: str) -> Form:
     def bind(args: Arguments, site: Site) -> Expression:
         name, location = site.name, site.location
         if len(args) != len(types):

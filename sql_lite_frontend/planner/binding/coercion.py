@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from operator import itemgetter
-from typing import Any
 
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.enums import enum_of, reference_of
@@ -14,6 +13,7 @@ from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS, PLAIN_TYPES, TEXT_FORM_TYPES, can_cast, to_text
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEMPORAL_TYPES, Type, TypeInfo, common_type
 from argosy.sql.base.values import parse_bytea
 from argosy.sql.expression import nodes
@@ -264,7 +264,7 @@ def is_text_literal(expression: Expression) -> bool:
     return expression.type is Type.TEXT and nodes.is_literal(expression)
 
 
-def strict(name: str, arguments: tuple[Expression, ...], sql_type: Type, function: Callable[..., Any]) -> Operation:
+def strict(name: str, arguments: tuple[Expression, ...], sql_type: Type, function: Callable[..., Value]) -> Operation:
     """Return a call of `function` that is NULL if, and only if, an argument is NULL."""
     return Operation(name, arguments, sql_type, any(each.nullable for each in arguments), function)
 

@@ -8,10 +8,9 @@ from argosy.sql.base import json_text
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, Operation
+from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Operation
 from argosy.sql.functions.limits import check_text_length
 from argosy.sql.parser import ast
-from argosy.sql.planner.system.nodes import ImplicitField
 
 if TYPE_CHECKING:
     from argosy.sql.planner.binder import Binder

@@ -7,11 +7,11 @@ integers, for example, is a NUMERIC quotient of a sum and a count.
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_volatile, walk
 from argosy.sql.functions.accumulators import Collector
@@ -74,19 +74,25 @@ def _bind_unary(value: Expression, register: Register, site: Site) -> Expression
     if name == "percentile_cont" and value.type is Type.INTERVAL:
         return register(name, value, kind.info, accumulator=partial(Collector, interpolate_intervals))
     if name in ("min", "max", "mode", "percentile_disc"):
-        if value.type in JSON_TYPES:
-            return None
-        if has_own_order(value):
-            return _by_own_order(value, register, name)
-        result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
-        declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
-        return register(name, value, result.info._replace(declared=declared))
+        return _bind_choice(value, register, name)
     if name.startswith("json") and (signatures := AGGREGATES[name].signatures[Dialect.POSTGRES]):
         make = partial(Collector, join_members) if name == "json_object_agg" else None
         return register(name, value, signatures[0][1].info, accumulator=make)
     if name in ("sum", "avg") and value.type in (Type.INTERVAL, Type.TIME):
         return register(name, implicit(value, named_type("interval"), site), named_type("interval").info)
     return _bind_numeric(value, register, site) if value.type in NUMBER_TYPES else None
+
+
+def _bind_choice(value: Expression, register: Register, name: str) -> Expression | None:
+    """Bind an aggregate that returns one of its inputs."""
+    if value.type in JSON_TYPES:
+        return None
+    if has_own_order(value):
+        return _by_own_order(value, register, name)
+    kind = type_of(value)
+    result = _TEXT if kind.name in ("varchar", "name", "char") and name in ("min", "max") else kind
+    declared = value.declared if kind.name == "bpchar" else result.declared  # The length is needed for padding.
+    return register(name, value, result.info._replace(declared=declared))
 
 
 def _percentiles(value: Expression, register: Register, name: str) -> Expression | None:
@@ -138,7 +144,7 @@ def _sum(value: Expression, register: Register, site: Site) -> Expression:
     return register("sum", bare(value), (_INT8 if value.type is Type.INTEGER else kind).info)
 
 
-def _pair(*both: Any) -> tuple[Any, ...]:
+def _pair(*both: Value) -> Row:
     return both
 
 

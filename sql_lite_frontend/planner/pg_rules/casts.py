@@ -5,7 +5,6 @@ from dataclasses import replace
 from datetime import UTC, timedelta
 from decimal import Decimal
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
@@ -14,6 +13,7 @@ from argosy.sql.base.datatypes.builtin.times import IntervalType
 from argosy.sql.base.datatypes.definition import Conversion, DataType, Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, named_type, pg_type_of
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.signatures import REG_TYPES
 from argosy.sql.base.text_formats import dates
 from argosy.sql.base.text_formats.numbers import fit_precision, read_numeric
@@ -59,7 +59,9 @@ def bare(value: Expression) -> Expression:
     return value.arguments[0] if isinstance(value, Operation) and is_label else value
 
 
-def _apply(name: str, function: Callable[..., Any], arguments: tuple[Expression, ...], result: TypeInfo) -> Expression:
+def _apply(
+    name: str, function: Callable[..., Value], arguments: tuple[Expression, ...], result: TypeInfo
+) -> Expression:
     """Return a conversion. That of a constant is evaluated now, so that IN lists and spans see a constant."""
     value, *others = arguments
     if isinstance(value, Constant) and not others:
@@ -133,11 +135,8 @@ def _infer(parameter: UntypedParameter, target: TypeInfo, site: Site) -> Express
 
 def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression:
     """Convert a value to a type and its modifier. Raises 42846, or 42804 unless the cast is explicit."""
-    kind = pg_type_of(target)
     if isinstance(value, UntypedParameter) and value.type is Type.UNKNOWN:
-        # A client sends the name of an object for a reg* type, and only the statement can look that up.
-        is_name = (kind.element or kind) in OID_TYPES and (kind.element or kind).name != "oid"
-        value = _infer(value, named_type("text[]" if kind.element else "text").info if is_name else kind.info, site)
+        value = _infer(value, _parameter_type(pg_type_of(target)), site)
     if (converted := _to_alias_type(value, target, mode, site)) is not None:
         return converted
     if value.type is Type.NULL or (isinstance(value, Constant) and value.value is None and is_untyped(value)):
@@ -145,28 +144,37 @@ def coerce(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expre
     value = to_client_type(value) if value.type in (Type.ANY, Type.EXACT_REAL) else value
     if value.type is target.type and value.declared == target.declared:
         return value
-    if value.type is Type.UNKNOWN and isinstance(value, Constant):
-        is_qualified = isinstance(target.declared, IntervalType)  # Its fields decide what a bare number means.
-        value = _from_literal(value.value, target if is_qualified else kind.info, site)
-    elif (
-        mode is Mode.EXPLICIT
-        and value.type is Type.TEXT
-        and isinstance(value, Constant)
-        and _clock_word(value.value or "", target)
-    ):
-        value = _from_literal(value.value, kind.info, site)  # Old dumps write CURRENT_DATE as ('now'::text)::date.
-    elif value.type is Type.UNKNOWN:
-        value = _convert(value, from_string(kind.info), kind.info, site)
-    elif (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
-        raise _cast_error(pg_type_of(value), kind, mode, site)
-    else:
-        reads_spaces = padded_length(value.declared) and kind.type in (Type.BLOB, Type.JSON)
-        value = _convert(to_result(value) if reads_spaces else value, conversion, kind.info, site)
+    value = _to_base_type(value, target, mode, site)
     if value.declared == target.declared:
         return value
     fit = data_type(target).postgres_fit(mode is Mode.EXPLICIT) or (lambda same: same)
     name = f"{'to' if mode is Mode.EXPLICIT else 'fit'}_{target.declared}"
     return _apply(name, fit, (value,), target)
+
+
+def _parameter_type(kind: PgType) -> TypeInfo:
+    """Return the type that a parameter gets where `kind` is expected.
+
+    A client sends the name of an object for a reg* type, and only the statement can look that up.
+    """
+    is_name = (kind.element or kind) in OID_TYPES and (kind.element or kind).name != "oid"
+    return named_type("text[]" if kind.element else "text").info if is_name else kind.info
+
+
+def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -> Expression:
+    """Convert a value to the type of `target`, and leave the modifier to the caller."""
+    kind = pg_type_of(target)
+    match value:
+        case Constant(text, Type.UNKNOWN):  # The fields of an interval decide what a bare number means.
+            return _from_literal(text, target if isinstance(target.declared, IntervalType) else kind.info, site)
+        case Constant(text, Type.TEXT) if mode is Mode.EXPLICIT and _clock_word(text or "", target):
+            return _from_literal(text, kind.info, site)  # Old dumps write CURRENT_DATE as ('now'::text)::date.
+    if value.type is Type.UNKNOWN:
+        return _convert(value, from_string(kind.info), kind.info, site)
+    if (conversion := find_conversion(pg_type_of(value), kind)) is None or conversion.mode > mode:
+        raise _cast_error(pg_type_of(value), kind, mode, site)
+    reads_spaces = padded_length(value.declared) and kind.type in (Type.BLOB, Type.JSON)
+    return _convert(to_result(value) if reads_spaces else value, conversion, kind.info, site)
 
 
 def _cast_error(source: PgType, target: PgType, mode: Mode, site: Site) -> SqlError:
@@ -189,7 +197,9 @@ def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site)
     value = coerce(value, target, mode, site)
     numeric = precision_of(column)
     if isinstance(value, Operation) and value.name == _ROUNDED and (numeric or mode is Mode.ASSIGNMENT):
-        raise too_many_digits(value.arguments[0].value)
+        (number,) = value.arguments
+        assert isinstance(number, Constant), "only a literal is rounded"
+        raise too_many_digits(number.value)
     if numeric is None:
         return value
     fit = partial(fit_precision, numeric.digits, numeric.scale, is_exact=is_exact)

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.builtin.enums import reference_of
@@ -13,6 +12,7 @@ from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import named_type, text_encoder
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.compiler import compile_projection
@@ -41,7 +41,7 @@ from argosy.sql.planner.pg_rules.resolution import bind_overloaded, bind_postgre
 from argosy.sql.storage.key_encoding import encode_tuple
 
 
-def _written(name: str, encoder: Callable[..., Any], result: Type, value: Expression, site: Site) -> Expression:
+def _written(name: str, encoder: Callable[..., Value], result: Type, value: Expression, site: Site) -> Expression:
     """Return the text that `encoder`, given the value's type and the session's zone, writes for a value."""
     value = resolve_unknown(value)
     info, name = TypeInfo(value.type, True, value.declared), f"{name}_{value.declared or value.type}"
@@ -67,7 +67,7 @@ def _with_outputs(args: Arguments, site: Site) -> Expression | None:
     if len(args) < 1 + (site.name == "concat_ws") or not _is_text(args[0]):
         return None
     parts = (implicit(args[0], named_type("text"), site), *(_output(each, site) for each in args[1:]))
-    compute: Callable[..., Any] = strings.format_text if site.name == "format" else text.concat_ws
+    compute: Callable[..., Value] = strings.format_text if site.name == "format" else text.concat_ws
     return Operation(site.name, parts, Type.TEXT, parts[0].nullable, compute, strict=False)
 
 
@@ -85,7 +85,7 @@ def _octet_length(args: Arguments, site: Site) -> Expression | None:
 
 
 def _count_nulls(args: Arguments, site: Site) -> Expression | None:
-    def count(*values: Any) -> int:
+    def count(*values: Value) -> int:
         return sum((each is None) is (site.name == "num_nulls") for each in values)
 
     values = tuple(map(resolve_unknown, args))
@@ -116,7 +116,7 @@ def _row_key(args: Arguments, _: Site) -> Expression:
     return Operation("row_key", values, Type.BLOB, False, _encode_row, strict=False)
 
 
-def _encode_row(*values: Any) -> bytes:
+def _encode_row(*values: Value) -> bytes:
     return encode_tuple(int(each) if isinstance(each, NamedOid) else each for each in values)
 
 

@@ -6,13 +6,13 @@ from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from itertools import compress
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.text import padded_length
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, named_type
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import ilike, like
 from argosy.sql.expression import nodes
@@ -80,7 +80,7 @@ def _is_exact_text(value: Expression) -> bool:
     return isinstance(value, Constant) and value.type is Type.JSONB and not any(map(str.isdigit, value.value or ""))
 
 
-def _widen(kind: Type, margin: timedelta, value: date) -> Any:
+def _widen(kind: Type, margin: timedelta, value: date) -> Value:
     moment = CASTS[Type.TIMESTAMP](value)
     moment = min(max(moment, datetime.min + _ZONE_MARGIN), datetime.max - _ZONE_MARGIN) + margin
     return moment.replace(tzinfo=UTC) if kind is Type.TIMESTAMPTZ else CASTS[kind](moment)
@@ -184,7 +184,7 @@ def _nullif(args: Arguments, site: Site) -> Expression | None:
     return evaluate_once(first, build)
 
 
-def _choose(pick: Callable[..., Any], *values: Any) -> Any:
+def _choose(pick: Callable[..., Value], *values: Value) -> Value:
     return pick((each for each in values if each is not None), default=None)
 
 
@@ -216,16 +216,21 @@ def _like(args: Arguments, site: Site) -> Expression | None:
         return None
     bound = bind_overloaded((padded(args[0]) if args[0].declared else args[0], args[1]), replace(site, name=name))
     if isinstance(bound, Operation) and bound.arguments[0].type is Type.TEXT:
-        value, pattern = bound.arguments
-        with suppress(SqlError):
-            if isinstance(pattern, Operation) and all(isinstance(each, Constant) for each in pattern.arguments):
-                texts = [each.value for each in pattern.arguments]
-                if pattern.name == "like_escape" and pattern.function and None not in texts:
-                    pattern = Constant(pattern.function(*texts), Type.TEXT)
+        value, pattern = bound.arguments[0], _folded_escape(bound.arguments[1])
         is_plain = isinstance(pattern, Constant) and "\\" not in (pattern.value or "")
         operands = (value, pattern) if is_plain else (value, pattern, Constant("\\", Type.TEXT))
         bound = strict(name, operands, Type.BOOLEAN, like if name == "like" else ilike)
     return Operation("not", (bound,), Type.BOOLEAN, bound.nullable) if bound and site.name[0] == "!" else bound
+
+
+def _folded_escape(pattern: Expression) -> Expression:
+    """Evaluate a constant `pattern ESCAPE character`, unless that fails."""
+    if isinstance(pattern, Operation) and pattern.name == "like_escape" and pattern.function:
+        texts = [each.value if isinstance(each, Constant) else None for each in pattern.arguments]
+        if None not in texts:
+            with suppress(SqlError):
+                return Constant(pattern.function(*texts), Type.TEXT)
+    return pattern
 
 
 def _match(args: Arguments, site: Site) -> Expression | None:

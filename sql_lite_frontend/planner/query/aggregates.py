@@ -1,12 +1,13 @@
 """Binding of aggregate calls."""
 
+from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -26,7 +27,7 @@ class AggregateBinder:
         self.repeats_volatile = False
         self.aggregates: dict[plan.Aggregate, Field] = {}
 
-    def bind(self, node: Any) -> Expression | None:
+    def bind(self, node: ast.Expression) -> Expression | None:
         """Register an aggregate call and return its result. Returns None for any other node."""
         if not isinstance(node, ast.Call) or node.name not in (rules := rules_of(node.dialect)).aggregates:
             return None
@@ -70,7 +71,7 @@ class AggregateBinder:
         argument: Expression,
         result: TypeInfo,
         separator: str | None = None,
-        accumulator: Any = None,
+        accumulator: Callable[[], Count] | None = None,
     ) -> Field:
         """Return the field for an aggregate of `argument` with the DISTINCT and the ORDER BY of `node`."""
         if node.order_by:
@@ -86,7 +87,9 @@ class AggregateBinder:
             aggregate = replace(aggregate, copy=sum(replace(each, copy=0) == aggregate for each in self.aggregates))
         return self.aggregates.setdefault(aggregate, result)
 
-    def _with_separator(self, value: Expression, rest: list[Any], location: int) -> tuple[Expression, str | None]:
+    def _with_separator(
+        self, value: Expression, rest: list[ast.Expression], location: int
+    ) -> tuple[Expression, str | None]:
         """Return the input of a string aggregate and its separator. A separator that varies is part of the input."""
         if not rest:
             return value, ","

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import JOINS_MAX
@@ -39,7 +38,7 @@ class FromPlanner:
         self._table_count = 0
         self.primary_keys: dict[str, tuple[int, ...]] = {}
 
-    def build(self, first: Any | None, joins: Sequence[ast.Join]) -> Any:
+    def build(self, first: ast.FromItem | None, joins: Sequence[ast.Join]) -> plan.Node:
         """Plan the items and add their columns to the scope. Without any item, the plan has one empty row."""
         if first is None:
             return plan.Values((), ((),))
@@ -66,7 +65,9 @@ class FromPlanner:
         return LateralScope(self._context, scope, self._outer_scope)
 
     def _join(self, left: Relation, right: Relation, join: ast.Join, lateral: LateralScope | None) -> Relation:
-        joined = Relation(None, left.tables + right.tables, left.fields + right.fields, left.hidden | right.hidden)
+        joined = Relation(
+            plan.NO_ROWS, left.tables + right.tables, left.fields + right.fields, left.hidden | right.hidden
+        )
         if left.listed or right.listed:
             joined = replace(joined, listed=(*left.visible, *right.visible))
         self._scope.padded.update(
@@ -81,7 +82,7 @@ class FromPlanner:
         else:
             condition = binder.bind_condition(join.condition)
         if lateral is not None and lateral.correlated:
-            root: Any = lateral.join(left.root, right.root, join, condition, binder.pending_applies)
+            root: plan.Node = lateral.join(left.root, right.root, join, condition, binder.pending_applies)
         else:
             root = _join_node(left.root, right.root, join, condition, binder)
         return merge_columns(replace(joined, root=root), pairs, join)
@@ -134,7 +135,13 @@ def _add_to_scope(scope: Scope, relation: Relation) -> None:
     scope.hidden |= relation.hidden
 
 
-def _aliased(root: Any, columns: Sequence[Field], names: Sequence[str], item: Any, nullable: bool) -> Relation:
+def _aliased(
+    root: plan.Node,
+    columns: Sequence[Field],
+    names: Sequence[str],
+    item: ast.DerivedTable | ast.TableFunction | ast.JoinedTable,
+    nullable: bool,
+) -> Relation:
     """Return `columns` of `root` as a table with the alias and the column aliases of `item`."""
     kind = type(columns[0]) if isinstance(item, ast.TableFunction) else Field
     fields = tuple(
@@ -144,7 +151,9 @@ def _aliased(root: Any, columns: Sequence[Field], names: Sequence[str], item: An
     return Relation(plan.Project(root, tuple(columns), fields), (item.alias,), fields)
 
 
-def _join_node(left: Any, right: Any, join: ast.Join, condition: Expression | None, binder: ClauseBinder) -> Any:
+def _join_node(
+    left: plan.Node, right: plan.Node, join: ast.Join, condition: Expression | None, binder: ClauseBinder
+) -> plan.Node:
     """Return the plan of a join. A RIGHT JOIN becomes a LEFT JOIN with the sides swapped.
 
     Correlated subqueries in ON are evaluated above an inner join. In an outer join each is evaluated on one side, so it

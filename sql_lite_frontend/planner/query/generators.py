@@ -1,7 +1,6 @@
 """Planning of the sources that generate rows: recursive queries and generate_series."""
 
 from collections.abc import Sequence
-from typing import Any
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.errors import SqlError
@@ -31,7 +30,7 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
     position = context.new_parameter(Field("", Type.NULL, False), query.name).position
     rules, site = rules_of(query.dialect), context.site("UNION", query.location)
 
-    def column_types(root: Any) -> list[tuple[Type, DataType | None]]:
+    def column_types(root: plan.Node) -> list[tuple[Type, DataType | None]]:
         return [(each.type, each.declared if rules.keeps_declared_types else None) for each in root.fields]
 
     types, init_plan_count = column_types(anchor.root), len(context.init_plans)

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
@@ -18,14 +17,14 @@ class GroupingSets:
     """The grouping sets of one SELECT. `calls` maps the arguments of each GROUPING call to the field of its result."""
 
     def __init__(
-        self, context: PlanContext, keys: Mapping[Expression, Field], bind_key: Callable[[Any], Expression]
+        self, context: PlanContext, keys: Mapping[Expression, Field], bind_key: Callable[[ast.Expression], Expression]
     ) -> None:
         self._context = context
         self._keys = keys
         self._bind_key = bind_key
         self.calls: dict[tuple[Expression, ...], Field] = {}
 
-    def bind(self, node: Any) -> Expression | None:
+    def bind(self, node: ast.Expression) -> Expression | None:
         """Register a GROUPING call and return its result field. Returns None for any other node."""
         if type(node) is not ast.Call or node.name != ast.GROUPING:
             return None

@@ -2,16 +2,14 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.expression.nodes import Field
+from argosy.sql.expression.nodes import Field, ImplicitField
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import spelling_of
 from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.system.nodes import ImplicitField
 
 FieldPair = tuple[Field, Field]
 
@@ -20,7 +18,7 @@ FieldPair = tuple[Field, Field]
 class Relation:
     """A planned part of FROM. `fields` has its columns in the order of `*`, and those in `hidden` need a qualifier."""
 
-    root: Any
+    root: plan.Node
     tables: tuple[str, ...]
     fields: tuple[Field, ...]
     hidden: frozenset[Field] = frozenset()

@@ -1,14 +1,13 @@
 """The clauses that all kinds of query share: the output columns, DISTINCT, ORDER BY, LIMIT and OFFSET."""
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Expression, Field, Operation
+from argosy.sql.expression.nodes import Expression, Field, ImplicitField, Operation
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -22,7 +21,6 @@ from argosy.sql.planner.binding.coercion import (
 )
 from argosy.sql.planner.context import QueryPlan
 from argosy.sql.planner.subquery import ClauseBinder
-from argosy.sql.planner.system.nodes import ImplicitField
 
 
 def output_field(expression: Expression, name: str) -> Field:
@@ -37,7 +35,7 @@ def output_field(expression: Expression, name: str) -> Field:
     )
 
 
-def resolve_ordinal(node: Any, count: int) -> int | None:
+def resolve_ordinal(node: ast.Expression, count: int) -> int | None:
     """Return the 0-based position for a column number in GROUP BY or ORDER BY, or None for any other expression.
 
     Raises 42703 if the number is out of range.
@@ -55,27 +53,28 @@ def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.Se
     """Return the select list with each `*` expanded. Raises 42P01 or 54000."""
     expanded: list[ast.SelectItem] = []
     for each in outputs:
-        if not isinstance(each.expression, ast.Star):
-            expanded.append(each)
-            continue
-        star = each.expression
-        table = find_spelling(star.table, scope.tables)
-        fields = [field for field in scope.fields if (field.table == table if table else field not in scope.hidden)]
-        fields = [field for field in fields if not isinstance(field, ImplicitField)]
-        if scope.listed and not table:
-            fields = list(scope.listed)
-        if table and not fields and (outer := scope.find_table(table)) is not None and outer is not scope:
-            names = (each.name for each in outer.fields if each.table == table and not isinstance(each, ImplicitField))
-            expanded += [ast.SelectItem(ast.Column(table, name, star.location), name) for name in names]
-            continue
-        if not fields:
-            raise SqlError(
-                "42P01", f"{star.table + '.' if star.table else ''}* does not match any table in FROM", star.location
-            )
-        expanded += [ast.SelectItem(ast.ResolvedColumn(field, star.location), field.name) for field in fields]
+        expanded += _expand_star(each.expression, scope) if isinstance(each.expression, ast.Star) else (each,)
     if len(expanded) > COLUMNS_MAX:
         raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns")
     return expanded
+
+
+def _expand_star(star: ast.Star, scope: Scope) -> list[ast.SelectItem]:
+    if table := find_spelling(star.table, scope.tables):
+        fields = _explicit(each for each in scope.fields if each.table == table)
+        if not fields and (outer := scope.find_table(table)) and outer is not scope:
+            fields = _explicit(each for each in outer.fields if each.table == table)
+            return [ast.SelectItem(ast.Column(table, each.name, star.location), each.name) for each in fields]
+    else:
+        fields = list(scope.listed) or _explicit(each for each in scope.fields if each not in scope.hidden)
+    if not fields:
+        name = f"{star.table}.*" if star.table else "*"
+        raise SqlError("42P01", f"{name} does not match any table in FROM", star.location)
+    return [ast.SelectItem(ast.ResolvedColumn(each, star.location), each.name) for each in fields]
+
+
+def _explicit(fields: Iterable[Field]) -> list[Field]:
+    return [each for each in fields if not isinstance(each, ImplicitField)]
 
 
 def output_names(outputs: Sequence[ast.SelectItem]) -> tuple[str, ...]:
@@ -106,11 +105,11 @@ def apply_column_aliases(aliases: tuple[str, ...], names: tuple[str, ...], locat
 
 
 def finish_query(
-    source: Any,
+    source: plan.Node,
     outputs: Sequence[Expression],
     names: Sequence[str],
     order: Sequence[Expression],
-    query: Any,
+    query: ast.Query,
     clause: ClauseBinder,
     distinct_keys: int = 0,
 ) -> QueryPlan:
@@ -137,7 +136,7 @@ def finish_query(
         extra = [_rebind_to_outputs(each, mapping, i) for each, i in zip(extra, locations, strict=True)]
         outputs, fields, distinct = fields, [output_field(each, each.name) for each in fields], False
     hidden = [output_field(each, "order") for each in extra]
-    node: Any = plan.Project(source, (*outputs, *extra), (*fields, *hidden))
+    node: plan.Node = plan.Project(source, (*outputs, *extra), (*fields, *hidden))
     if distinct:
         node = plan.Distinct(node)
     hidden_fields = iter(hidden)
@@ -169,11 +168,11 @@ def _typed_outputs(
 
 
 def _project_last(
-    source: Any,
+    source: plan.Node,
     outputs: Sequence[Expression],
     names: Sequence[str],
     order: Sequence[Expression],
-    query: Any,
+    query: ast.Query,
     clause: ClauseBinder,
     distinct_keys: int,
 ) -> QueryPlan:
@@ -229,7 +228,7 @@ def _rebind_to_outputs(expression: Expression, mapping: dict[Expression, Field],
     return rebound
 
 
-def _bind_row_count(node: Any, clause_name: str, clause: ClauseBinder) -> Expression | None:
+def _bind_row_count(node: ast.Expression | None, clause_name: str, clause: ClauseBinder) -> Expression | None:
     if node is None:
         return None
     row_count = assignment_cast(clause.bind(node), Type.INTEGER, clause_name, node.location)

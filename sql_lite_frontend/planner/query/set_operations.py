@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
@@ -44,7 +43,7 @@ def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope
     return apply_order_and_limit(context, _with_subqueries(context, node, clause), names, query)
 
 
-def _with_subqueries(context: PlanContext, values: plan.Values, clause: ClauseBinder) -> Any:
+def _with_subqueries(context: PlanContext, values: plan.Values, clause: ClauseBinder) -> plan.Node:
     """Return a plan that evaluates the correlated subqueries of VALUES first, and passes them on as parameters."""
     source = clause.attach_applies(plan.Values((), ((),)))
     if not source.fields:
@@ -62,7 +61,7 @@ def _values_field(column: Sequence[Expression], name: str) -> Field:
 
 
 def plan_set_operation(
-    context: PlanContext, query: ast.SetOperation, plan_operand: Callable[[Any], QueryPlan]
+    context: PlanContext, query: ast.SetOperation, plan_operand: Callable[[ast.Query], QueryPlan]
 ) -> QueryPlan:
     """Plan a UNION, INTERSECT or EXCEPT, using `plan_operand` for each operand."""
     parts = [plan_operand(each) for each in query.operands]
@@ -75,7 +74,7 @@ def plan_set_operation(
     return apply_order_and_limit(context, node, names, query)
 
 
-def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
+def _coerce_literals(root: plan.Node, numerics: Sequence[Field | None]) -> plan.Node:
     """Convert an operand's number literals to NUMERIC in the columns where another operand has a NUMERIC."""
     if not isinstance(root, plan.Project):
         return root
@@ -85,7 +84,7 @@ def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
     return root if cells == root.expressions else plan.Project(root.source, cells, fields)
 
 
-def unify_operands(parts: Sequence[QueryPlan], rules: DialectRules, site: Site) -> list[Any]:
+def unify_operands(parts: Sequence[QueryPlan], rules: DialectRules, site: Site) -> list[plan.Node]:
     """Return the operands' plans, cast so that each column has one type in all of them. Raises 42601 or 42804."""
     roots, location = [each.root for each in parts], site.location
     for root in roots[1:]:
@@ -95,7 +94,11 @@ def unify_operands(parts: Sequence[QueryPlan], rules: DialectRules, site: Site) 
     if rules.keeps_declared_types:
         unified = (rules.unify(each, site) for each in zip(*(part.values for part in parts), strict=True))
         return list(map(_with_cells, roots, zip(*unified, strict=True))) or roots
-    columns = zip(*(root.fields for root in roots), strict=True)
+    return _unify_storage_types(roots, site)
+
+
+def _unify_storage_types(roots: Sequence[plan.Node], site: Site) -> list[plan.Node]:
+    columns, location = zip(*(root.fields for root in roots), strict=True), site.location
     numerics = [next((each for each in column if each.type is Type.NUMERIC), None) for column in columns]
     roots = [_coerce_literals(root, numerics) for root in roots]
     column_types = [
@@ -112,13 +115,13 @@ def unify_operands(parts: Sequence[QueryPlan], rules: DialectRules, site: Site) 
     return operands
 
 
-def _with_cells(root: Any, cells: Sequence[Expression]) -> Any:
+def _with_cells(root: plan.Node, cells: Sequence[Expression]) -> plan.Node:
     if all(cell is field for cell, field in zip(cells, root.fields, strict=True)):
         return root
     return plan.Project(root, tuple(cells), tuple(output_field(cell, "") for cell in cells))
 
 
-def _set_operation_node(operator: str, all_rows: bool, left: Any, right: Any) -> plan.SetOperation:
+def _set_operation_node(operator: str, all_rows: bool, left: plan.Node, right: plan.Node) -> plan.SetOperation:
     fields = tuple(
         replace(
             left_field,
@@ -142,7 +145,7 @@ def balanced_union(operands: Sequence[plan.Node]) -> plan.Node:
     return _set_operation_node("union", True, balanced_union(operands[:half]), balanced_union(operands[half:]))
 
 
-def _left_deep_tree(operands: Sequence[Any], query: ast.SetOperation) -> Any:
+def _left_deep_tree(operands: Sequence[plan.Node], query: ast.SetOperation) -> plan.Node:
     node = operands[0]
     for side in operands[1:]:
         node = _set_operation_node(query.operator, query.all, node, side)
@@ -150,7 +153,10 @@ def _left_deep_tree(operands: Sequence[Any], query: ast.SetOperation) -> Any:
 
 
 def apply_order_and_limit(
-    context: PlanContext, node: Any, names: tuple[str, ...], query: ast.Values | ast.SetOperation | ast.RecursiveQuery
+    context: PlanContext,
+    node: plan.Node,
+    names: tuple[str, ...],
+    query: ast.Values | ast.SetOperation | ast.RecursiveQuery,
 ) -> QueryPlan:
     """Add ORDER BY and LIMIT to VALUES or a set operation. ORDER BY uses output column names or numbers."""
     scope = Scope()

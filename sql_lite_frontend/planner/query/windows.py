@@ -7,7 +7,6 @@ gets a sort and a Window node, which appends the results of its calls.
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import count
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
@@ -41,7 +40,7 @@ class WindowPlanner:
         self,
         context: PlanContext,
         definitions: Sequence[tuple[str, ast.Window]],
-        bind_value: Callable[[Any], Expression],
+        bind_value: Callable[[ast.Expression], Expression],
     ) -> None:
         self._context = context
         self._bind_value = bind_value
@@ -56,7 +55,7 @@ class WindowPlanner:
                 raise SqlError("42P20", f"window {name} is defined more than once", window.location)
             self._named[name] = self._resolve(window)
 
-    def bind(self, node: Any) -> Expression | None:
+    def bind(self, node: ast.Expression) -> Expression | None:
         """Register a window call and return its result. Returns None for any other node."""
         if isinstance(node, ast.Call) and node.name in WINDOW_FUNCTIONS:
             hint = f"write {node.name}(…) OVER (ORDER BY …)"
@@ -195,7 +194,7 @@ class WindowPlanner:
     def _bind_aggregate(self, call: ast.Call, frame: plan.Frame) -> tuple[dict[plan.WindowCall, Field], Expression]:
         """Return the window calls that an aggregate needs, and its result as an expression over their fields."""
 
-        def bind_argument(node: Any) -> Expression:
+        def bind_argument(node: ast.Expression) -> Expression:
             value = self._bind_value(node)
             if self.repeats_volatile and nodes.is_volatile(value) and not call.order_by:
                 copies = (nodes.distinct_copy(value, number) for number in count())

@@ -53,5 +53,6 @@ def _fenced(query: QueryPlan) -> QueryPlan:
 
 
 def _read_shared(init_plan: plan.InitPlan, names: tuple[str, ...]) -> QueryPlan:
+    assert isinstance(init_plan.query, plan.Node), "a shared query is not a write"
     fields = tuple(replace(each) for each in init_plan.query.fields)
     return QueryPlan(plan.WorkTable(init_plan.name, init_plan.position, fields), names)

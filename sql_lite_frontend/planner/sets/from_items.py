@@ -1,10 +1,10 @@
 """Planning of functions in FROM, in PostgreSQL's dialect."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field, FunctionValue
 from argosy.sql.parser import ast
@@ -33,18 +33,20 @@ def plan_function_item(context: PlanContext, item: ast.TableFunction, outer_scop
     return QueryPlan(plan.Project(root, results, results), (*names, *("ordinality",) * item.ordinality))
 
 
-def _split_unnest(call: ast.Call) -> list[ast.Call]:
+def _split_unnest(call: ast.Expression) -> list[ast.Call]:
+    assert isinstance(call, ast.Call), "the parser allows only calls in ROWS FROM"
     is_unnest = call.name == "unnest" and call.arguments
     return [replace(call, arguments=(each,)) for each in call.arguments] if is_unnest else [call]
 
 
-def _one_row(value: Any) -> list[tuple[Any]]:
+def _one_row(value: Value) -> Rows:
     return [(value,)]
 
 
 def _bind(call: ast.Call, clause: ClauseBinder) -> plan.SetCall:
     if call.name == "with columns":
-        inner, *columns = call.arguments
+        inner, columns = call.arguments[0], [each for each in call.arguments[1:] if isinstance(each, ast.Cast)]
+        assert isinstance(inner, ast.Call), "a column definition list follows a call"
         return bind_json_records(
             tuple(map(clause.bind, inner.arguments)), columns, clause.binder.site(inner.name, call.location)
         )

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.functions.arrays import sets, text
@@ -18,7 +18,7 @@ from argosy.sql.planner.pg_rules.resolution import bind_postgres_call, undefined
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.select_list import misplaced
 
-RowFunction = Callable[..., Iterable[tuple[Any, ...]]]
+RowFunction = Callable[..., Iterable[Row]]
 
 
 def _refuse(_: Arguments, site: Site) -> Expression:

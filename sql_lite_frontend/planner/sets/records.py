@@ -7,12 +7,12 @@ lists the names and types of its columns, so that `(value).name` can read one ba
 import re
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.builtin.text import Record
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, text_decoder, text_encoder
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.arrays.sets import json_records
@@ -36,7 +36,7 @@ def as_record(fields: Sequence[Field]) -> Expression:
     """Return one value that holds all `fields`. It is NULL if they all are, as they are once the function has ended."""
     writers = [text_encoder(each) for each in fields]
 
-    def write(*values: Any) -> str | None:
+    def write(*values: Value) -> str | None:
         parts = ["" if each is None else _quote(writer(each)) for writer, each in zip(writers, values, strict=True)]
         return f"({','.join(parts)})" if any(parts) else None
 
@@ -58,7 +58,7 @@ def _field(args: Arguments, site: Site) -> Expression:
     position, result = list(columns).index(name.value), TYPES_BY_NAME[columns[name.value]].info
     decode = text_decoder(result)
 
-    def read(text: str) -> Any:
+    def read(text: str) -> Value:
         quoted, bare = list(_MEMBER.finditer(text, 1))[position].groups()
         if quoted is None:
             return decode(bare) if bare else None
@@ -78,7 +78,7 @@ def bind_json_records(args: Arguments, columns: Sequence[ast.Cast], site: Site) 
         message = 'a column definition list is only allowed for functions returning "record"'
         raise SqlError("42601", message, site.location)
     (document,), _ = convert_to_signature(args, (site.name.partition("_")[0],), site)
-    types = {each.argument.value: each for each in columns}
+    types = {each.argument.value: each for each in columns if isinstance(each.argument, ast.Constant)}
     if len(types) < len(columns):
         raise SqlError("42701", "a column name is specified more than once", site.location)
     fields = tuple(Field(name, each.type, True, declared=value_type(each).declared) for name, each in types.items())

@@ -1,6 +1,5 @@
 """Planning of PostgreSQL's system tables and functions. Their values come from sql_lite_frontend/system/.
 
-nodes.py      the plan node that scans a system table
 tables.py     system tables in FROM
 functions.py  system functions
 listing.py    the built-in functions, operators and casts, as the catalog lists them

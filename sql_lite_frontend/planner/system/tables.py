@@ -4,10 +4,10 @@ from argosy.sql.base.datatypes.builtin.integers import OID
 from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.expression.nodes import Field
+from argosy.sql.expression.nodes import Field, ImplicitField
 from argosy.sql.parser import ast
 from argosy.sql.planner.context import PlanContext
-from argosy.sql.planner.system.nodes import ImplicitField, SystemScan
+from argosy.sql.planner.plan import SystemScan
 
 
 def system_type(name: str) -> TypeInfo:

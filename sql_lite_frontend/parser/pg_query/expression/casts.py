@@ -1,7 +1,7 @@
 """The translation of type names, casts and collations."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, TypeGuard
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.datatypes.definition import DataType
@@ -10,7 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.relations import INFORMATION_SCHEMA, STANDARD_DOMAINS
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
-from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, rule, strings, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, Rule, rule, strings, unsupported
 from argosy.sql.parser.query.lowering import check_collation
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ def column_type(translator: "Translator", fields: Node) -> TypeInfo:
     return resolve_postgres_type(name, modifiers, "arrayBounds" in fields, location)
 
 
-def _type_cast(translator: "Translator", fields: Node) -> Any:
+def _type_cast(translator: "Translator", fields: Node) -> ast.Expression:
     target, constant = column_type(translator, fields["typeName"]), fields["arg"].get("A_Const", ())
     if "bsval" in constant and target.type is Type.INTEGER and target.declared in _INTEGER_BITS:
         return _bits_to_integer(constant["bsval"]["bsval"], target.declared, translator.location(constant))
@@ -52,7 +52,7 @@ def _type_cast(translator: "Translator", fields: Node) -> Any:
     return cast(value, target, value.location if location < 0 else location)
 
 
-def cast(value: Any, target: TypeInfo, location: int) -> ast.Expression:
+def cast(value: ast.Expression, target: TypeInfo, location: int) -> ast.Expression:
     """Return the cast of a translated expression."""
     element = target.type.element
     if element is not None and _is_array(value):
@@ -70,11 +70,11 @@ def cast(value: Any, target: TypeInfo, location: int) -> ast.Expression:
     return ast.Cast(value, target.type, location, target.type is Type.BLOB, target.declared, POSTGRES)
 
 
-def _is_array(value: Any) -> bool:
+def _is_array(value: ast.Expression) -> TypeGuard[ast.Call]:
     return isinstance(value, ast.Call) and value.name == "array"
 
 
-def _is_leaf(value: Any) -> bool:
+def _is_leaf(value: ast.Expression) -> bool:
     return isinstance(value, ast.Constant | ast.Parameter)
 
 
@@ -92,10 +92,13 @@ def _bits_to_integer(text: str, declared: DataType | None, location: int) -> ast
     return ast.Cast(constant, Type.INTEGER, location, False, declared, POSTGRES)
 
 
-def _collate(translator: "Translator", fields: Node) -> Any:
+def _collate(translator: "Translator", fields: Node) -> ast.Expression:
     location = translator.location(fields)
     check_collation(unqualified(fields["collname"], location), location)
     return translator.expression(fields["arg"])
 
 
-RULES = {"TypeCast": rule(_type_cast, "arg", "typeName"), "CollateClause": rule(_collate, "arg", "collname")}
+RULES: dict[str, Rule[ast.Expression]] = {
+    "TypeCast": rule(_type_cast, "arg", "typeName"),
+    "CollateClause": rule(_collate, "arg", "collname"),
+}

@@ -10,7 +10,7 @@ from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, call, rule, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, rule, unsupported
 from argosy.sql.parser.query.lowering import INTERVAL_ARGUMENTS, OPERATOR_NAMES, filtered, single_input, within_group
 
 if TYPE_CHECKING:
@@ -245,7 +245,7 @@ def _greatest_or_least(translator: "Translator", fields: Node) -> ast.Call:
     return call(keyword_name(fields), translator.expressions(fields["args"]), translator.location(fields))
 
 
-RULES = {
+RULES: dict[str, Rule[ast.Expression]] = {
     "FuncCall": rule(_function_call, "funcname", "args", "func_variadic", "funcformat", "over", *_AGGREGATE_SYNTAX),
     "SQLValueFunction": rule(_keyword_function, "op", "typmod"),
     "GroupingFunc": rule(_grouping, "args"),

@@ -8,7 +8,7 @@ from argosy.sql.base.limits import ROW_VALUES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, call, negated, rule
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, negated, rule
 from argosy.sql.parser.query.lowering import NEGATED, quantified, scalar_query, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
@@ -194,7 +194,7 @@ def _subquery(translator: "Translator", fields: Node) -> ast.Expression:
     return quantified(operator, kind == "ALL_SUBLINK", test, query, location, POSTGRES)
 
 
-RULES = {
+RULES: dict[str, Rule[ast.Expression]] = {
     "A_Expr": rule(_operator_expression, "kind", "name", "lexpr", "rexpr"),
     "BoolExpr": rule(_connective, "boolop", "args"),
     "NullTest": rule(_null_test, "arg", "nulltesttype"),

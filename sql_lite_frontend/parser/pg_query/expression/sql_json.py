@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import cast
-from argosy.sql.parser.pg_query.nodes import Node, call, rule, unsupported
+from argosy.sql.parser.pg_query.nodes import Node, Rule, call, rule, unsupported
 
 if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
@@ -44,7 +44,7 @@ def _is_json(translator: "Translator", fields: Node) -> ast.Expression:
     return call("is_json", (translator.expression(fields["expr"]), shape), translator.location(fields))
 
 
-RULES = {
+RULES: dict[str, Rule[ast.Expression]] = {
     "JsonIsPredicate": rule(_is_json, "expr", "format", "item_type"),
     "JsonObjectConstructor": rule(_object, "exprs", "output", "absent_on_null"),
     "JsonArrayConstructor": rule(_array, "exprs", "output", "absent_on_null"),

@@ -2,7 +2,7 @@
 
 import re
 from decimal import Decimal, InvalidOperation
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, NoReturn
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
@@ -10,7 +10,7 @@ from argosy.sql.base.limits import PARAMETERS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, loses_digits, normalize_numeric
 from argosy.sql.parser import ast
-from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, call, rule, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, Rule, call, rule, unsupported
 
 if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
@@ -80,7 +80,7 @@ def _array(translator: "Translator", fields: Node) -> ast.Call:
     return call("array", translator.expressions(fields.get("elements")), translator.location(fields))
 
 
-def _indirection(translator: "Translator", fields: Node) -> Any:
+def _indirection(translator: "Translator", fields: Node) -> ast.Expression:
     """Translate `a[i]`, `a[i:j]`, `(record).name`, and the `(t).column` and `(t).*` of a table."""
     steps, inner = fields["indirection"], fields["arg"].get("ColumnRef")
     if (
@@ -89,7 +89,7 @@ def _indirection(translator: "Translator", fields: Node) -> Any:
         and len(inner["fields"]) == 1
         and "String" in inner["fields"][0]
     ):
-        value: Any = _reference([*inner["fields"], steps[0]], translator.location(inner))
+        value: ast.Expression = _reference([*inner["fields"], steps[0]], translator.location(inner))
         steps = steps[1:]
     else:
         value = translator.expression(fields["arg"])
@@ -98,24 +98,25 @@ def _indirection(translator: "Translator", fields: Node) -> Any:
         steps = steps[1:]
     if any("A_Indices" not in each for each in steps):
         raise unsupported("this selection of fields from a composite value", value.location)
-    indices = [each["A_Indices"] for each in steps]
-    if not indices:
-        return value
+    return _subscripted(translator, value, [each["A_Indices"] for each in steps]) if steps else value
+
+
+def _subscripted(translator: "Translator", value: ast.Expression, indices: list[Node]) -> ast.Call:
     if not any(each.get("is_slice") for each in indices):
         return call("subscript", (value, *translator.expressions(each["uidx"] for each in indices)), value.location)
     omitted, one = ast.Constant(True, Type.BOOLEAN), ast.Constant(1, Type.INTEGER, declared=INT4)
-    limits: list[Any] = []
+    limits: list[ast.Expression] = []
     for each in indices:  # Beside a slice, a plain subscript `n` means `1:n`.
         low = translator.optional(each.get("lidx")) or (omitted if each.get("is_slice") else one)
         limits += low, translator.optional(each.get("uidx")) or omitted
     return call("slice", (value, *limits), value.location)
 
 
-def _default(translator: "Translator", fields: Node) -> None:
+def _default(translator: "Translator", fields: Node) -> NoReturn:
     raise SqlError("42601", "DEFAULT is not allowed in this context", translator.location(fields))
 
 
-RULES = {
+RULES: dict[str, Rule[ast.Expression]] = {
     "A_Const": rule(_constant, "ival", "sval", "fval", "boolval", "bsval", "isnull"),
     "ParamRef": rule(_parameter, "number"),
     "ColumnRef": rule(_column, "fields"),

@@ -1,7 +1,8 @@
 """The translation of CREATE DATABASE and DROP DATABASE."""
 
-from argosy.sql.parser.pg_query.nodes import Node, rule, unsupported, unwrap
+from argosy.sql.parser.pg_query.nodes import Node, Rule, rule, unsupported, unwrap
 from argosy.sql.parser.pg_query.translator import Translator
+from argosy.sql.parser.statement import Tagged
 from argosy.sql.parser.utility.postgres_ast import CreateDatabase, DropDatabase
 
 _CODE_POINT_ORDER = ("c", "posix", "cutf8")
@@ -45,7 +46,7 @@ def _drop(_: Translator, fields: Node) -> tuple[DropDatabase, str]:
     return DropDatabase(fields["dbname"], "missing_ok" in fields), "DROP DATABASE"
 
 
-RULES = {
+RULES: dict[str, Rule[Tagged]] = {
     "CreatedbStmt": rule(_create, "dbname", "options"),
     "DropdbStmt": rule(_drop, "dbname", "missing_ok", "options"),
 }

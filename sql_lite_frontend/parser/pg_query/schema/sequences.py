@@ -1,15 +1,15 @@
 """Translation of CREATE SEQUENCE, ALTER SEQUENCE and the options of identity columns."""
 
-from typing import Any
-
 from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.parser import ast
-from argosy.sql.parser.pg_query.nodes import Node, strings, unsupported
+from argosy.sql.parser.pg_query.nodes import Node, Tree, strings, unsupported
 from argosy.sql.parser.pg_query.schema.names import dotted_relation, relation
 from argosy.sql.parser.pg_query.translator import Translator
+from argosy.sql.parser.statement import Tagged
 
 NUMBER_OPTIONS = {
     **{each: each for each in ("increment", "start", "cache", "restart")},
@@ -18,13 +18,13 @@ NUMBER_OPTIONS = {
 }
 
 
-def create_sequence(translator: Translator, node: Node) -> tuple[Any, str]:
+def create_sequence(translator: Translator, node: Node) -> Tagged:
     """Translate CREATE SEQUENCE."""
     name, options = relation(translator, node["sequence"]), sequence_options(translator, node.get("options", []))
     return ast.CreateSequence(name, options, node.get("if_not_exists", False)), "CREATE SEQUENCE"
 
 
-def alter_sequence(translator: Translator, node: Node) -> tuple[Any, str]:
+def alter_sequence(translator: Translator, node: Node) -> Tagged:
     """Translate ALTER SEQUENCE with options."""
     name, options = relation(translator, node["sequence"]), sequence_options(translator, node["options"])
     return ast.AlterSequence(name, options, node.get("missing_ok", False)), "ALTER SEQUENCE"
@@ -32,7 +32,7 @@ def alter_sequence(translator: Translator, node: Node) -> tuple[Any, str]:
 
 def sequence_options(translator: Translator, nodes: list[Node]) -> ast.SequenceOptions:
     """Translate a list of options. Raises 42601 if one is repeated."""
-    options: dict[str, Any] = {}
+    options: dict[str, Value] = {}
     for element in (each["DefElem"] for each in nodes):
         location = translator.location(element)
         name, value = _option(translator, element["defname"], element.get("arg"), location)
@@ -42,7 +42,7 @@ def sequence_options(translator: Translator, nodes: list[Node]) -> ast.SequenceO
     return tuple(options.items())
 
 
-def _option(translator: Translator, name: str, argument: Any, location: int) -> tuple[str, Any]:
+def _option(translator: Translator, name: str, argument: Tree, location: int) -> tuple[str, Value]:
     if name in NUMBER_OPTIONS:
         return NUMBER_OPTIONS[name], argument and _number(argument, location)
     match name:

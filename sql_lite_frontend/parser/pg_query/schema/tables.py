@@ -1,7 +1,6 @@
 """Translation of CREATE TABLE, and of the column and constraint definitions that ALTER TABLE shares with it."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
 from argosy.sql.base.errors import SqlError
@@ -15,6 +14,7 @@ from argosy.sql.parser.pg_query.schema.tokens import Tokens, after, enclosed, it
 from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.query.lowering import check_collation
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.statement import Tagged
 
 Columns = tuple[ast.Column, ...]
 # Maps each serial type to the declared type of its column.
@@ -43,7 +43,7 @@ LIKE_OPTIONS = ("comments", "compression", "constraints", "defaults", "generated
 TABLE_CONSTRAINTS = ("CONSTR_PRIMARY", "CONSTR_UNIQUE", "CONSTR_CHECK", "CONSTR_FOREIGN", "CONSTR_EXCLUSION")
 
 
-def create_table(translator: Translator, node: Node) -> tuple[Any, str]:
+def create_table(translator: Translator, node: Node) -> Tagged:
     """Translate CREATE TABLE with a column list."""
     table = relation(translator, node["relation"])
     for field, feature in REFUSED_CLAUSES.items():
@@ -66,13 +66,13 @@ def create_table(translator: Translator, node: Node) -> tuple[Any, str]:
     return changes.CreateTableLike(definition, tuple(likes)) if likes else definition, "CREATE TABLE"
 
 
-def select_into(translator: Translator, node: Node) -> tuple[Any, str]:
+def select_into(translator: Translator, node: Node) -> Tagged:
     """Translate SELECT ... INTO, which is another spelling of CREATE TABLE ... AS."""
     query = {"SelectStmt": {name: value for name, value in node.items() if name != "intoClause"}}
     return create_table_as(translator, {"into": node["intoClause"], "objtype": "OBJECT_TABLE", "query": query})
 
 
-def create_table_as(translator: Translator, node: Node) -> tuple[Any, str]:
+def create_table_as(translator: Translator, node: Node) -> Tagged:
     """Translate CREATE TABLE ... AS. The session completes its tag with the number of rows."""
     into = node["into"]
     table = relation(translator, into["rel"])

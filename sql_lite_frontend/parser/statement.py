@@ -16,7 +16,7 @@ Inspection = ast.Explain | ast.Show | ast.ForeignKeyCheck
 # The statements that sql_lite_frontend/postgres/commands/handlers.py executes by itself.
 PostgresCommand = (
     pg.DeclareCursor | pg.Fetch | pg.CloseCursor | pg.Prepare | pg.Execute | pg.Deallocate | pg.Discard | pg.Copy
-    | pg.CreateDatabase | pg.DropDatabase | pg.NoEffect | pg.Refused | Block
+    | pg.CreateDatabase | pg.DropDatabase | pg.NoEffect | pg.Refused | pg.Unparsed | Block
 )  # fmt: skip
 Statement = Planned | Definition | Control | Inspection | PostgresCommand
 Tagged = tuple[Statement, str]  # a statement and its command tag in PostgreSQL's protocol

@@ -701,11 +701,6 @@ class PreparedPlan:
     param_types: tuple[TypeInfo, ...] = ()
 
     @property
-    def is_write(self) -> bool:
-        """Whether the statement modifies rows."""
-        return isinstance(self.root, Write)
-
-    @property
     def write(self) -> Write:
         """The root of a statement that modifies rows."""
         assert isinstance(self.root, Write), "the statement must be a write"

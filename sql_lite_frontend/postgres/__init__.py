@@ -4,7 +4,7 @@ session.py               `PostgresSession`, the entry point for the protocol's m
 engine.py                the caches that the sessions of one user share
 transactions.py          transaction blocks, the failed state, interruption and retries
 statements.py            prepared statements, whose types are known before any value exists
-inlined.py               statements with inlined literals, which share the plan of their template
+templates.py             statements that differ only in their literals, which share one plan
 portals.py               portals, and the bounded tables of named objects
 cursors.py               a position in a result, FETCH and MOVE
 commands/                the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on

@@ -8,7 +8,7 @@ from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.executor.spill.workspace import RunElsewhere as RunElsewhere
 from argosy.sql.parser.pg_query.script import PostgresStatement, parse_script
-from argosy.sql.parser.pg_query.templates import Templates
+from argosy.sql.postgres.templates import Templates
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, catalog_prefix, keyspace_of

@@ -20,12 +20,12 @@ from argosy.sql.postgres.commands.handlers import Commands
 from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
 from argosy.sql.postgres.errors import client_error
-from argosy.sql.postgres.inlined import Inlined
 from argosy.sql.postgres.portals import NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import REPORTED, display_name, seconds_of
 from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import Prepared, undescribed
+from argosy.sql.postgres.templates import TemplateUse
 from argosy.sql.postgres.transactions import Start, Transactions
 
 T = TypeVar("T")
@@ -83,7 +83,7 @@ class PostgresSession:
         self._objects.portals.remove("")
         if match := self._engine.templates.match(text):
             source = match[0].source
-            return [PostgresStatement(Inlined(text, *match), 0, text, 0, source.tag, source.databases)]
+            return [PostgresStatement(TemplateUse(text, *match), 0, text, 0, source.tag, source.databases)]
         return self._parse(text)
 
     def parse_ahead(self, text: str, run: RunElsewhere) -> Coro[None]:

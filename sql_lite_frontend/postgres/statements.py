@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
@@ -16,6 +15,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
+from argosy.sql.parser.statement import Planned, Statement
 from argosy.sql.parser.utility.postgres_ast import DeclareCursor
 from argosy.sql.postgres.errors import result_type_changed
 from argosy.sql.session.planned import PLANNED_STATEMENTS, build_plan, current_schema
@@ -31,7 +31,7 @@ class Prepared:
     """A statement with the types of its parameters and of its result. `columns` is None if it returns no rows.
 
     `parsed.statement` is None for an empty query. `offset` is the start of the statement in the client's text, or
-    None. Unless the statement `is_described`, its columns are known only once it runs. `cache` is for the protocol.
+    None. Unless the statement `is_described`, its columns are known only once it runs.
     """
 
     parsed: CachedStatement
@@ -41,7 +41,6 @@ class Prepared:
     column_types: tuple[TypeInfo, ...] = ()
     is_described: bool = False
     from_sql: bool = False
-    cache: Any = None
 
     @property
     def parameter_types(self) -> tuple[TypeInfo, ...]:
@@ -76,7 +75,7 @@ def _client_type(info: TypeInfo) -> tuple[int, int]:
     return pg_type_of(info).oid, type_modifier(info)
 
 
-def cached_statement(text: str, statement: Any, types: Sequence[TypeInfo] = ()) -> CachedStatement:
+def cached_statement(text: str, statement: Statement | None, types: Sequence[TypeInfo] = ()) -> CachedStatement:
     """Return a statement whose plan is cached under `text` and `types`, apart from the plans of the other dialect."""
     key = text, (Dialect.POSTGRES.value, *(pg_type_of(each).oid for each in types))
     return CachedStatement(text, statement, ParameterSpec(len(types), {}), Dialect.POSTGRES, tuple(types), key)
@@ -90,7 +89,7 @@ def undescribed(source: PostgresStatement | None, types: Sequence[TypeInfo] = ()
     return Prepared(cached_statement(source.text, source.statement, types), source.tag, source.offset)
 
 
-def planned_part(statement: Any) -> Any | None:
+def planned_part(statement: Statement | None) -> Planned | None:
     """Return the query, INSERT, UPDATE or DELETE that is or is inside the statement, if it can have parameters."""
     if isinstance(statement, ast.Explain):
         statement = statement.statement

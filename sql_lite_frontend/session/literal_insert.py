@@ -8,7 +8,7 @@ converted. If one fails, the statement is planned as usual, which reports the er
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from typing import Any
+from typing import TypeGuard
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
@@ -17,6 +17,7 @@ from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import Executable, compile_bulk_plan, prepare
 from argosy.sql.executor.operators import ExecutionContext
@@ -25,6 +26,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows, compile_scalar
 from argosy.sql.expression.nodes import Constant, Parameter
 from argosy.sql.parser import ast
+from argosy.sql.parser.statement import Statement
 from argosy.sql.planner.binding.coercion import adapt_literal, assignment_cast
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
@@ -36,7 +38,7 @@ from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.unpublished.transaction import as_loading
 
 
-def _is_literal_insert(statement: Any) -> bool:
+def _is_literal_insert(statement: Statement | None) -> TypeGuard[ast.Insert]:
     """Return whether the statement is an INSERT of rows of literals, without ON CONFLICT and RETURNING."""
     if not isinstance(statement, ast.Insert) or not statement.rows or statement.conflict or statement.returning:
         return False
@@ -45,7 +47,7 @@ def _is_literal_insert(statement: Any) -> bool:
 
 
 def insert_literals(
-    statement: Any, schema: Schema, engine: EngineResources, state: TransactionState
+    statement: Statement | None, schema: Schema, engine: EngineResources, state: TransactionState
 ) -> Coro[Result | None]:
     """Execute the statement if it is an INSERT of literals. Returns None, having done nothing, if it needs a plan."""
     if not _is_literal_insert(statement):
@@ -83,9 +85,9 @@ def _bind(
     if len(positions) != width:
         raise SqlError("21000", "the number of values does not match the number of target columns")
     columns = [table.columns[each] for each in positions]
-    is_declared, values = rules_of(statement.dialect).keeps_declared_types, [list[Any]() for _ in columns]
+    is_declared, values = rules_of(statement.dialect).keeps_declared_types, [list[Value]() for _ in columns]
 
-    def convert(rows: list[Any]) -> None:
+    def convert(rows: list[tuple[ast.Expression, ...]]) -> None:
         for cells, column, converted in zip(zip(*rows, strict=True), columns, values, strict=True):
             converted += _convert_postgres(cells, column, state) if is_declared else _convert(cells, column.type)
 
@@ -104,14 +106,14 @@ def _bind(
     return compiled, list(zip(*values, strict=True))
 
 
-def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Any]:
+def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Value]:
     return [
         each.value if each.type is target or each.value is None else _converter(each.type, target)(each.value)
         for each in cells
     ]
 
 
-def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Any]:
+def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Value]:
     is_zoned = Type.TIMESTAMPTZ in (column.type, column.type.element)
     read = text_decoder(column, state.environment().zone) if is_zoned else text_decoder(column)
     target = value_type(column)
@@ -126,7 +128,7 @@ def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: Tran
 
 
 @lru_cache(128)
-def _postgres_converter(source: TypeInfo, target: TypeInfo) -> Callable[[Sequence[Any]], Any]:
+def _postgres_converter(source: TypeInfo, target: TypeInfo) -> Callable[[Sequence[Value]], Value]:
     if target.type is Type.ANY:
         raise SqlError("42804", "a column of type ANY needs a plan")
     value = Parameter(0, source.type, False, declared=source.declared)
@@ -134,13 +136,13 @@ def _postgres_converter(source: TypeInfo, target: TypeInfo) -> Callable[[Sequenc
 
 
 @lru_cache(128)
-def _converter(source: Type, target: Type) -> Callable[[Any], Any]:
+def _converter(source: Type, target: Type) -> Callable[[Value], Value]:
     """Return the implicit cast of a literal. It raises SqlError, as this function does if there is no such cast."""
     if target in TEXT_FORM_TYPES or target is Type.ANY or (source is not Type.TEXT and target is not Type.BOOLEAN):
         cast = compile_scalar(assignment_cast(Parameter(0, source, False), target, "a column", -1))
         return lambda value: cast((value,))
 
-    def adapt(value: Any) -> Any:
+    def adapt(value: Value) -> Value:
         literal = adapt_literal(Constant(value, source), target)
         if not isinstance(literal, Constant):
             raise SqlError("42804", f"a column expects {target}, but the value is {source}")

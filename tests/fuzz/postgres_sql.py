@@ -8,7 +8,7 @@ from random import Random
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.pg_query.scanner import check_tokens, scan
 from argosy.sql.parser.pg_query.script import parse_script
-from argosy.sql.parser.pg_query.templates import Templates
+from argosy.sql.postgres.templates import Templates
 from tests.fuzz.inputs import mutate
 
 STATEMENTS = Path(__file__).parents[1] / "sql/postgres/parser/statements.txt"

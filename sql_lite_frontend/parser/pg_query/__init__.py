@@ -1,7 +1,6 @@
 """The parser of PostgreSQL's dialect, which translates the parse tree of PostgreSQL's own grammar to the AST.
 
 script.py        the entry points, and the choice of the translation for each statement
-templates.py     statements that differ only in their literals, as one statement with parameters
 scanner.py       the tokens of a text, and the limits that apply before the grammar sees it
 library.py       the call of libpg_query, through pgparse
 nodes.py         access to the parse tree, and the rejection of fields that are not translated

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 from itertools import islice, takewhile
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
@@ -15,7 +14,7 @@ from argosy.sql.parser.pg_query.schema.source import require_no_parameters, requ
 from argosy.sql.parser.pg_query.schema.statements import SCHEMA_STATEMENTS
 from argosy.sql.parser.pg_query.schema.tables import select_into
 from argosy.sql.parser.pg_query.translator import Translator
-from argosy.sql.parser.statement import Tagged
+from argosy.sql.parser.statement import Statement, Tagged
 from argosy.sql.parser.utility.postgres_ast import Refused
 
 _SPACE = " \t\r\n\f\v"
@@ -34,7 +33,7 @@ class PostgresStatement:
     the database names with which it qualifies tables.
     """
 
-    statement: Any
+    statement: Statement
     parameter_count: int
     text: str
     offset: int

@@ -130,3 +130,10 @@ class Refused:
     """
 
     error: Exception
+
+
+@dataclass(frozen=True, slots=True)
+class Unparsed:
+    """A statement that needs no tree of its own (sql_lite_frontend/postgres/templates.py)."""
+
+    text: str

@@ -9,12 +9,14 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
 from argosy.sql.parser.pg_query.script import parse_script
+from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.parser.utility.block_ast import Block
 from argosy.sql.postgres.commands.blocks import BlockRun
@@ -24,7 +26,6 @@ from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import in_failed_transaction
-from argosy.sql.postgres.inlined import Inlined, plan_template
 from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import display_name
 from argosy.sql.postgres.state import PostgresState
@@ -38,6 +39,7 @@ from argosy.sql.postgres.statements import (
     require_parameter_types,
     undescribed,
 )
+from argosy.sql.postgres.templates import TemplateUse, plan_template
 from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.planned import current_schema
 from argosy.sql.session.result import Result
@@ -60,7 +62,7 @@ class Commands:
         self._engine = engine
         self._is_alone = False  # whether the statement that is starting is its whole transaction
 
-    def check_allowed(self, statement: Any) -> None:
+    def check_allowed(self, statement: Statement | None) -> None:
         """Raise 25P02 if the transaction has failed, unless the statement can end that state."""
         if self._transactions.in_error and statement is not None:
             ends = isinstance(statement, ast.TransactionStmt) and statement.action != "begin"
@@ -80,7 +82,7 @@ class Commands:
         if prepared.columns is None:
             prepared.columns, prepared.column_types = self.columns_of(statement)
 
-    def columns_of(self, statement: Any) -> tuple[tuple[str, ...] | None, tuple[TypeInfo, ...]]:
+    def columns_of(self, statement: Statement | None) -> tuple[tuple[str, ...] | None, tuple[TypeInfo, ...]]:
         """Return the columns of a statement that has no plan of its own, and their types."""
         source: Portal | Prepared | None = None
         match statement:
@@ -104,6 +106,7 @@ class Commands:
         portal.epoch = self._objects.epoch
         self._objects.on_undo(portal.reset)
         handler = _HANDLERS.get(type(statement))
+        result: Result | None
         if handler is None:
             result = yield from self._run_in_engine(portal, portal.prepared, portal.values)
         else:
@@ -112,7 +115,7 @@ class Commands:
         if self._state.notices:
             self._state.drop_unwanted_notices(transactions.state)
 
-    def _run_in_engine(self, portal: Portal, prepared: Prepared, values: tuple[Any, ...]) -> Coro[Result]:
+    def _run_in_engine(self, portal: Portal, prepared: Prepared, values: Row) -> Coro[Result]:
         parsed, objects = prepared.parsed, self._objects
         is_query, locks_version = isinstance(parsed.statement, ast.Query), self._state.locks.version
         if len(objects.portals.by_name) > 1 or portal is not objects.portals.by_name.get(""):
@@ -130,11 +133,12 @@ class Commands:
         portal.count = result.count
         return result
 
-    def _run_inlined(self, portal: Portal, statement: Inlined) -> Coro[Result]:
+    def _run_template(self, portal: Portal, statement: TemplateUse) -> Coro[Result]:
         template, state = statement.template, self._transactions.state
         if template.plan is None or template.plan.version != self._engine.schemas.latest.version:
             template.plan = yield from self._transactions.within(partial(plan_template, template, self._engine))
-        prepared, values = template.plan.prepared, tuple(statement.values)
+        prepared = template.plan.prepared
+        values: Row | None = tuple(statement.values)
         if template.plan.quoted:
             values = template.plan.decode(statement.values, self._state.text_style(state).zone)
         if prepared is not None and values is not None:
@@ -229,7 +233,7 @@ class Commands:
 
     def _show(self, portal: Portal, statement: ast.ShowSetting) -> Coro[Result]:
         yield from ()
-        state, rows = self._transactions.state, list[tuple[Any, ...]]()
+        state, rows = self._transactions.state, list[Row]()
         if statement.name == "all":
             rows += [(name, value, "") for name, value, _ in self._state.listing(state)]
         else:
@@ -251,7 +255,7 @@ class Commands:
 
     def _execute(self, portal: Portal, statement: pg.Execute) -> Coro[Result | None]:
         prepared = self._objects.statement(statement.name)
-        types, values = prepared.parameter_types, tuple[Any, ...]()
+        types, values = prepared.parameter_types, Row()
         if type(prepared.parsed.statement) in _HANDLERS or prepared.is_empty:
             raise SqlError("0A000", f"EXECUTE of {prepared.tag or 'an empty statement'} is not supported")
         if len(types) != len(statement.arguments):
@@ -379,7 +383,7 @@ class Commands:
         raise statement.error.with_traceback(None)
 
 
-def _runs_outside_blocks(statement: Any) -> bool:
+def _runs_outside_blocks(statement: Statement | None) -> bool:
     if isinstance(statement, pg.NoEffect):
         return statement.in_transaction is False
     if isinstance(statement, pg.Discard):
@@ -387,8 +391,8 @@ def _runs_outside_blocks(statement: Any) -> bool:
     return isinstance(statement, pg.CreateDatabase | pg.DropDatabase)
 
 
-_HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Any]]] = {
-    Inlined: Commands._run_inlined,
+_HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Result | None]]] = {
+    TemplateUse: Commands._run_template,
     ast.TransactionStmt: Commands._control_transaction,
     **dict.fromkeys(_SAVEPOINT_COMMANDS, Commands._use_savepoint),
     ast.SetTransaction: Commands._set_transaction,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from argosy.sql.parser.pg_query.templates import Templates
 from argosy.sql.postgres import engine
 from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.templates import Templates
 from tests.sql.postgres.parser.test_statements import answer_lines
 from tests.sql.support.postgres_client import PostgresClient
 

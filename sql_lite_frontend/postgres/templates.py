@@ -3,25 +3,37 @@
 A literal becomes a parameter only where PostgreSQL's rules treat both alike: as the value for a column in INSERT or
 SET, or in a comparison with a column in WHERE. Texts with the same *shape*, which is everything but the values of the
 literals, have the same tokens. A known shape therefore needs no parsing.
+
+The type of a quoted literal is inferred under one catalog version, and holds only under that version. Whenever a
+template cannot be used, the statement runs from its own text, which also reports errors with their positions.
 """
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import tzinfo
 from decimal import Decimal
-from typing import Any
 
+from argosy.node.base.coroutine import Coro
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.datatypes.builtin.integers import INT4
+from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LONG_STATEMENT_CHARS, STATEMENT_CACHE_SIZE
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.system.origins import compile_with_origins
+from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.values import INT4_MAX
 from argosy.sql.parser.pg_query.script import PostgresStatement, parse_script
 from argosy.sql.parser.query.lowering import NEGATED
 from argosy.sql.parser.statement import Statement
+from argosy.sql.parser.utility.postgres_ast import Unparsed
+from argosy.sql.planner import plan
+from argosy.sql.postgres.statements import Prepared, cached_statement, undescribed
+from argosy.sql.session.planned import current_schema, prepare_statement
+from argosy.sql.session.resources import EngineResources
 
 LIST_ITEMS_MAX = 16  # A longer IN list is faster as a set of constants.
 
@@ -41,9 +53,28 @@ _TYPES = {
 }
 
 
+@dataclass(frozen=True, slots=True)
+class TemplatePlan:
+    """A template under one catalog version. `prepared` is None if it is unusable. `quoted` lists what to decode."""
+
+    version: bytes | None
+    prepared: Prepared | None = None
+    quoted: tuple[tuple[int, TypeInfo], ...] = ()
+
+    def decode(self, values: list[Value], zone: tzinfo) -> Row | None:
+        """Return the values of the parameters, or None if a literal is not valid for its type."""
+        values = values.copy()
+        try:
+            for position, info in self.quoted:
+                values[position] = text_decoder(info, zone)(values[position])
+        except SqlError:
+            return None
+        return tuple(values)
+
+
 @dataclass(slots=True, eq=False)
 class Template:
-    """A statement with parameters of `types`. `plan` is for the session that executes it.
+    """A statement with parameters of `types`.
 
     `lifted` has the position among the literals and the sign of each parameter, and `fixed` the other literals.
     """
@@ -52,7 +83,15 @@ class Template:
     types: tuple[TypeInfo, ...]
     lifted: tuple[tuple[int, bool], ...]
     fixed: tuple[tuple[int, str], ...]
-    plan: Any = None
+    plan: TemplatePlan | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class TemplateUse(Unparsed):
+    """A statement as a template and the values of its parameters."""
+
+    template: Template
+    values: list[Value]
 
 
 class Templates:
@@ -83,6 +122,29 @@ class Templates:
         return template, [_value(literals[position], is_negative) for position, is_negative in template.lifted]
 
 
+def plan_template(template: Template, engine: EngineResources, state: TransactionState) -> Coro[TemplatePlan]:
+    """Plan a template under the transaction's catalog version."""
+    schema, source = (yield from current_schema(engine, state)), template.source
+    if template.plan is not None and template.plan.version == schema.version:
+        return template.plan
+    if not schema.caching or schema.version is None:
+        return TemplatePlan(b"")  # No catalog has this version, so a later statement tries again.
+    try:
+        spec = undescribed(source, template.types).parsed.param_spec
+        planned = yield from prepare_statement(source.statement, spec, schema, state, template.types)
+    except SqlError:
+        return TemplatePlan(schema.version)
+    roots = (planned.root, *(each.query for each in planned.init_plans))
+    scans = (each for root in roots for each in plan.walk(root) if isinstance(each, plan.Scan))
+    if any(index.predicate for each in scans for index in each.table.indexes):
+        return TemplatePlan(schema.version)  # Only a constant can show that a partial index applies.
+    key, types = (source.text, (schema.version, template.types)), planned.param_types
+    schema.cache_plan(key, compile_with_origins(planned))
+    parsed = replace(cached_statement(source.text, source.statement, types), plan_key=key, only_version=schema.version)
+    quoted = tuple((i, types[i]) for i, each in enumerate(template.types) if each.type is Type.UNKNOWN)
+    return TemplatePlan(schema.version, Prepared(parsed, source.tag, None), quoted)
+
+
 def _kind(literal: str) -> str:
     if not literal or literal[0] == "'":
         return literal and "text"
@@ -102,11 +164,9 @@ def _value(literal: str, is_negative: bool) -> Value:
 
 
 def _build(text: str, parts: Sequence[str], literals: Sequence[str]) -> Template | None:
-    for part, literal in zip(parts, literals, strict=True):
-        if _IRREGULAR.search(part if literal[:1] == "'" else f"{part}."):
-            return None
-    original = _only_statement(text)
-    starts = set() if original is None else {each.location + original.offset for each in _liftable(original.statement)}
+    if any(map(_is_irregular, parts, literals)) or (original := _only_statement(text)) is None:
+        return None
+    starts = {each.location + original.offset for each in _liftable(original.statement)}
     pieces, types, lifted, fixed, offset = list[str](), [], [], [], 0
     for position, (part, literal) in enumerate(zip(parts, literals, strict=True)):
         offset += len(part)
@@ -120,9 +180,13 @@ def _build(text: str, parts: Sequence[str], literals: Sequence[str]) -> Template
             pieces += (part, literal)
         offset += len(literal)
     source = _only_statement("".join(pieces)) if lifted else None
-    if source is None or original is None or source.tag != original.tag:
+    if source is None or source.tag != original.tag:
         return None
     return Template(source, tuple(types), tuple(lifted), tuple(each for each in fixed if each[1]))
+
+
+def _is_irregular(part: str, literal: str) -> bool:
+    return bool(_IRREGULAR.search(part if literal[:1] == "'" else f"{part}."))
 
 
 def _only_statement(text: str) -> PostgresStatement | None:

@@ -36,7 +36,7 @@ Sub-packages
     base         errors, limits, settings, types and values
     parser       SQL text to AST
     expression   typed expression trees and their compilation to Python functions
-    functions    scalar, date, JSON and aggregate functions, and exact decimal arithmetic
+    functions    scalar, date, JSON, aggregate and window functions, and exact decimal arithmetic
     planner      name resolution, type checking and the initial plan
     optimizer    plan rewrite rules and the join order
     system       PostgreSQL's system catalog: the rows of pg_catalog and information_schema, and their functions

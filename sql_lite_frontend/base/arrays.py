@@ -7,9 +7,9 @@ type. This module knows nothing about the types of elements: callers pass the fu
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import prod
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
 DIMENSIONS_MAX = 6
@@ -28,9 +28,9 @@ class Array:
 
     __slots__ = ("_members", "items", "shape")
 
-    def __init__(self, items: Iterable[Any] = (), shape: Shape | None = None) -> None:
+    def __init__(self, items: Iterable[Value] = (), shape: Shape | None = None) -> None:
         """Make an array, by default of one dimension that starts at 1. Raises 54000 if it exceeds a limit."""
-        self.items: tuple[Any, ...] = tuple(items)
+        self.items: tuple[Value, ...] = tuple(items)
         if len(self.items) > ELEMENTS_MAX:
             raise too_many_elements()
         if (
@@ -39,24 +39,24 @@ class Array:
         ):
             raise SqlError("54000", f"array size exceeds the maximum allowed ({CONTENT_MAX >> 20} MiB)")
         self.shape: Shape = () if not self.items else ((1, len(self.items)),) if shape is None else _check_shape(shape)
-        self._members: frozenset[Any] | None = None
+        self._members: frozenset[Value] | None = None
 
     @property
-    def members(self) -> frozenset[Any]:
+    def members(self) -> frozenset[Value]:
         """The distinct elements. The set is kept, because a parameter is searched once for each row."""
         if self._members is None:
             self._members = frozenset(self.items)
         return self._members
 
-    def map(self, convert: Callable[[Any], Any]) -> "Array":
+    def map(self, convert: Callable[[Value], Value]) -> "Array":
         """Return an array of the same shape with each non-NULL element converted."""
         return Array([None if each is None else convert(each) for each in self.items], self.shape)
 
-    def to_lists(self) -> list[Any]:
+    def to_lists(self) -> list[Value]:
         """Return the elements as a list, with a level of nesting for each further dimension."""
         return _nest(list(self.items), self.shape, list)
 
-    def sort_key(self) -> tuple[Any, ...]:
+    def sort_key(self) -> tuple[Value, ...]:
         """Return a tuple that orders as the array does."""
         elements = [(1,) if each is None else (0, each) for each in self.items]
         return elements, len(self.shape), [length for _, length in self.shape], self.shape
@@ -85,7 +85,7 @@ class Array:
         return f"ARRAY{self.to_lists()!r}"
 
 
-def elementwise(function: Callable[[Any], Any], kind: Type) -> Callable[[Any], Any]:
+def elementwise(function: Callable[[Value], Value], kind: Type) -> Callable[[Value], Value]:
     """Return a function of scalars as one of values of `kind`. On an array, it is applied to each element."""
     return (lambda array: array.map(function)) if kind.element else function
 
@@ -108,14 +108,14 @@ def _check_shape(shape: Shape) -> Shape:
     return shape
 
 
-def _nest(items: list[Any], shape: Shape, group: Callable[[list[Any]], Any]) -> list[Any]:
+def _nest(items: list[Value], shape: Shape, group: Callable[[list[Value]], Value]) -> list[Value]:
     """Apply `group` to the rows of each dimension but the first, from the innermost outwards."""
     for _, length in shape[:0:-1]:
         items = [group(items[start : start + length]) for start in range(0, len(items), length)]
     return items
 
 
-def vector(items: Sequence[Any]) -> Array:
+def vector(items: Sequence[Value]) -> Array:
     """Return an array that starts at subscript 0, as int2vector and oidvector do."""
     return Array(items, ((0, len(items)),))
 
@@ -131,7 +131,7 @@ def stack(rows: Sequence[Array | None]) -> Array:
     return Array([each for row in rows if row is not None for each in row.items], shape)
 
 
-def accumulate(values: Sequence[Any], are_arrays: bool) -> Array:
+def accumulate(values: Sequence[Value], are_arrays: bool) -> Array:
     """Return the result of `array_agg` or `ARRAY(subquery)`. Arrays become the rows of a new first dimension."""
     if not are_arrays:
         return Array(values)
@@ -167,14 +167,14 @@ def format_bounds(array: Array) -> str:
     return "".join(f"[{lower}:{lower + length - 1}]" for lower, length in array.shape)
 
 
-def format_array(array: Array, write: Callable[[Any], str]) -> str:
+def format_array(array: Array, write: Callable[[Value], str]) -> str:
     """Return an array as `{1,NULL,"a b"}`. `write` returns the text of a non-NULL element."""
     parts = ["NULL" if each is None else quote_element(write(each)) for each in array.items]
     text = _in_braces(_nest(parts, array.shape, _in_braces))
     return text if all(lower == 1 for lower, _ in array.shape) else f"{format_bounds(array)}={text}"
 
 
-def format_json(array: Array, write: Callable[[Any], str]) -> str:
+def format_json(array: Array, write: Callable[[Value], str]) -> str:
     """Return an array as `[1,null]`. `write` returns the JSON text of a non-NULL element."""
 
     def in_brackets(parts: list[str]) -> str:
@@ -189,7 +189,7 @@ def _malformed(text: str, reason: str) -> SqlError:
     return SqlError("22P02", f'malformed array literal: "{text[:80]}"', hint=reason)
 
 
-def parse_array(text: str, read: Callable[[str], Any]) -> Array:
+def parse_array(text: str, read: Callable[[str], Value]) -> Array:
     """Read the text of an array. `read` returns the value of an element's text. Raises 22P02, 2202E or 54000."""
     shape, start = _read_bounds(text)
     items, lengths = _read_elements(text, _tokens(text, start))

@@ -4,7 +4,6 @@ import re
 from datetime import timedelta
 from decimal import ROUND_HALF_UP, Decimal
 from fractions import Fraction
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 
@@ -87,7 +86,7 @@ class Interval(timedelta):
         interval.parts = months, days, micros
         return interval
 
-    def __reduce__(self) -> tuple[Any, ...]:
+    def __reduce__(self) -> tuple[object, ...]:
         return Interval, self.parts
 
 
@@ -171,22 +170,25 @@ def _read_amounts(text: str, fields: str) -> Amounts | None:
         part = _PART.match(text, position)
         if part is None:
             return None
-        position, sign = part.end(), -1 if part["sign"] == "-" else 1
-        if part["first"]:
-            counts = [Fraction(each) for each in part.group("first", "second", "third") if each]
-            if any(each > 60 for each in counts[1:]):
-                return None
-            has_hours = len(counts) == 3 or (fields != "minute to second" and "." not in part["second"])
-            units = _ISO_UNITS[4:] if has_hours else _ISO_UNITS[5:]
-            amounts += [(sign * count, unit) for count, unit in zip(counts, units, strict=False)]
-        elif part["years"]:
-            if text.startswith("-", part.end("months")):  # a date
-                return None
-            amounts += [(sign * Fraction(part["years"]), "year"), (sign * Fraction(part["months"]), "month")]
-        else:
-            implied = "day" if position < len(text) else fields.split()[-1]
-            amounts.append((sign * Fraction(part["count"]), unit_name(part["unit"] or implied)))
+        position = part.end()
+        if (unsigned := _part_amounts(part, fields)) is None:
+            return None
+        amounts += [(-count if part["sign"] == "-" else count, unit) for count, unit in unsigned]
     return amounts if len({unit for _, unit in amounts}) == len(amounts) else None
+
+
+def _part_amounts(part: re.Match[str], fields: str) -> Amounts | None:
+    """Return the amounts of a clock time, of years and months, or of a number with a unit, without their sign."""
+    if part["first"]:
+        counts = [Fraction(each) for each in part.group("first", "second", "third") if each]
+        has_hours = len(counts) == 3 or (fields != "minute to second" and "." not in part["second"])
+        units = _ISO_UNITS[4:] if has_hours else _ISO_UNITS[5:]
+        return None if max(counts[1:], default=0) > 60 else list(zip(counts, units, strict=False))
+    if part["years"]:
+        is_date = part.string.startswith("-", part.end("months"))
+        return None if is_date else [(Fraction(part["years"]), "year"), (Fraction(part["months"]), "month")]
+    implied = "day" if part.end() < len(part.string) else fields.split()[-1]
+    return [(Fraction(part["count"]), unit_name(part["unit"] or implied))]
 
 
 def format_clock(micros: int) -> str:

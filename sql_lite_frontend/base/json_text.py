@@ -6,9 +6,9 @@ keys, keys ordered by length and then by bytes, and a space after each comma and
 
 import json
 from decimal import Decimal, DecimalException
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 
 DEPTH_MAX = 100
 EXPONENT_MAX = 1_000  # A number is written without an exponent, so this bounds its length.
@@ -35,7 +35,7 @@ def too_deep() -> SqlError:
     return SqlError("22P02", f"JSON value is nested more than {DEPTH_MAX} levels deep")
 
 
-def load(text: str) -> Any:
+def load(text: str) -> Value:
     """Parse JSON text, with a `Decimal` for each fraction. Raises 22P02."""
     try:
         value = DECODER.decode(text)
@@ -50,7 +50,7 @@ def load(text: str) -> Any:
     return value
 
 
-def dump(value: Any, canonical: bool = False, depth: int = 0) -> str:
+def dump(value: Value, canonical: bool = False, depth: int = 0) -> str:
     """Write a loaded value, either as canonical JSONB or without spaces, as SQLite does."""
     if not isinstance(value, dict | list):
         return f"{value:f}" if isinstance(value, Decimal) else quote(value)

@@ -2,11 +2,11 @@
 
 import struct
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD, with_length
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.base.text_formats.encodings import UTF8, Encoding
 from argosy.sql.base.types import TypeInfo
 
@@ -17,8 +17,6 @@ _CRITICAL_FLAGS = 0xFFFF0000
 _INT16, _INT32 = struct.Struct("!h"), struct.Struct("!i")
 BINARY_HEADER = _HEADER.pack(_SIGNATURE, 0, 0)
 BINARY_TRAILER = _INT16.pack(-1)
-
-Row = tuple[Any, ...]
 
 
 def binary_row_encoder(types: Sequence[TypeInfo], encoding: Encoding = UTF8) -> Callable[[Row], bytes]:

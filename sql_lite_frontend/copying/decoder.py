@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from io import StringIO
-from typing import Any
 
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.temporal import read_timestamp
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
 from argosy.sql.base.values import parse_bytea
@@ -22,8 +22,6 @@ from argosy.sql.storage.catalog import Column
 RECORD_CHARS_MAX = 16 << 20
 _EXPORTED_BLOB = re.compile("[xX]'[0-9a-fA-F]*'")  # The spelling of `.export`.
 _STARTS_WITH_YEAR = re.compile(r"\s*[0-9]{4}[-/]")
-
-Row = tuple[Any, ...]
 
 
 def _malformed(message: str, hint: str = "") -> SqlError:
@@ -38,7 +36,7 @@ class RowDecoder:
     """
 
     def __init__(
-        self, columns: Sequence[Column], options: CopyOptions, parsers: Sequence[Callable[[str], Any]] = ()
+        self, columns: Sequence[Column], options: CopyOptions, parsers: Sequence[Callable[[str], Value]] = ()
     ) -> None:
         self._columns = columns
         self._options = options
@@ -148,7 +146,7 @@ class RowDecoder:
         except ValueError:
             raise _malformed(f"the escapes in {field[:40]!r} are not valid UTF-8") from None
 
-    def _value(self, field: str, position: int) -> Any:
+    def _value(self, field: str, position: int) -> Value:
         null, column = self._options.null, self._columns[position]
         if field == null:
             is_null = not self._force_not_null[position]
@@ -163,9 +161,9 @@ class RowDecoder:
             raise SqlError(error.state, f"column {column.name}: {error.message}", hint=hint) from None
 
 
-def _value_parser(column: Column) -> Callable[[str], Any]:
+def _value_parser(column: Column) -> Callable[[str], Value]:
     """Return the function that converts a field as CAST does, with PostgreSQL's further spellings."""
-    parse: Callable[[str], Any] = CASTS[column.type]
+    parse: Callable[[str], Value] = CASTS[column.type]
     if column.type is Type.BLOB:
         parse = _parse_blob
     elif column.type in TEMPORAL_TYPES:
@@ -180,12 +178,12 @@ def _parse_blob(text: str) -> bytes:
     return parse_bytea("\\x" + text[2:-1] if _EXPORTED_BLOB.fullmatch(text) else text)
 
 
-def _parse_moment(sql_type: Type, text: str) -> Any:
+def _parse_moment(sql_type: Type, text: str) -> Value:
     """Convert a date or a timestamp. A time zone is converted to UTC."""
     # Python alone would read digits without hyphens, such as epoch seconds, as a date.
     if not _STARTS_WITH_YEAR.match(text):
         raise SqlError("22P02", f"{text[:40]!r} is not a valid {sql_type} value", hint="use .import for other forms")
-    value: Any = text
+    value: Value = text
     if sql_type is Type.TIMESTAMP:
         with suppress(ValueError, OverflowError):  # The cast raises the error.
             value = read_timestamp(text.strip())

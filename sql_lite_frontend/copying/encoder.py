@@ -2,10 +2,10 @@
 
 import re
 from collections.abc import Sequence
-from typing import Any
 
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, selected_columns
 
 TEXT_ESCAPES = {"\\": "\\\\", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t", "\v": "\\v"}
@@ -28,11 +28,11 @@ class RowWriter:
         """Return the line of column names."""
         return self._options.delimiter.join(self._field(each, False) for each in self._names) + "\n"
 
-    def line(self, row: Sequence[Any]) -> str:
+    def line(self, row: Sequence[Value]) -> str:
         """Return the line of a row. With `refuses_ambiguity`, raises 22P04 for a value that would be read as NULL."""
         return self._options.delimiter.join(map(self._field, row, self._force_quote)) + "\n"
 
-    def _field(self, value: Any, force_quote: bool) -> str:
+    def _field(self, value: Value, force_quote: bool) -> str:
         options = self._options
         if value is None:
             return options.null

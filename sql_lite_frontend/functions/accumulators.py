@@ -3,10 +3,10 @@
 from collections.abc import Callable, Sequence
 from heapq import merge
 from operator import itemgetter
-from typing import Any
 
 from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate, too_many_elements
 from argosy.sql.base.limits import SORT_RUN_ROWS
+from argosy.sql.base.rows import Value
 
 
 class Count:
@@ -18,13 +18,13 @@ class Count:
     holds_values = False
 
     def __init__(self) -> None:
-        self.total: Any = 0
+        self.total: Value = 0
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the value of the aggregate."""
         return self.total
 
@@ -34,15 +34,15 @@ class Collector(Count):
 
     holds_values = True
 
-    def __init__(self, finish: Callable[[list[Any]], Any], empty: Any = None) -> None:
+    def __init__(self, finish: Callable[[list[Value]], Value], empty: Value = None) -> None:
         self.total = []
         self._finish, self._empty = finish, empty
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += values
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the value of the aggregate."""
         return self._finish(self.total) if self.total else self._empty
 
@@ -53,19 +53,19 @@ class ArrayCollector(Collector):
     def __init__(self, are_arrays: bool) -> None:
         super().__init__(lambda rows: accumulate([value for (value,) in rows], are_arrays))
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of values. Raises 54000 if there are too many for an array."""
         super().update(values)
         if len(self.total) > ELEMENTS_MAX:
             raise too_many_elements()
 
 
-def with_sort_keys(value: Any, *keys: Any) -> tuple[Any, ...] | None:
+def with_sort_keys(value: Value, *keys: Value) -> tuple[Value, ...] | None:
     """Return the input of an ordered aggregate for one row, or None if the aggregate skips the row."""
     return None if value is None else (value, *keys)
 
 
-def _sorted_by(rows: list[Any], position: int, descending: bool, nulls_first: bool) -> list[Any]:
+def _sorted_by(rows: list[Value], position: int, descending: bool, nulls_first: bool) -> list[Value]:
     """Sort rows stably by one column. Many rows are sorted in runs, because no other thread runs during a sort."""
     key, nulls = itemgetter(position), [row for row in rows if row[position] is None]
     others = [row for row in rows if row[position] is not None] if nulls else rows
@@ -75,13 +75,13 @@ def _sorted_by(rows: list[Any], position: int, descending: bool, nulls_first: bo
     return nulls + others if nulls_first else others + nulls
 
 
-def ordered(make: Callable[[], Any], order: Sequence[tuple[bool, bool]]) -> Collector:
+def ordered(make: Callable[[], Count], order: Sequence[tuple[bool, bool]]) -> Collector:
     """Return an accumulator that sorts the results of `with_sort_keys` and then passes their values to `make()`.
 
     `order` holds, for each key, whether it is descending and whether NULL comes first.
     """
 
-    def finish(rows: list[Any]) -> Any:
+    def finish(rows: list[Value]) -> Value:
         for position, (descending, nulls_first) in reversed(list(enumerate(order, 1))):
             rows = _sorted_by(rows, position, descending, nulls_first)
         inner = make()

@@ -10,13 +10,13 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal
 from fractions import Fraction
 from functools import partial, reduce
-from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
 from argosy.sql.base.interval import Interval, add_intervals, scale
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
 from argosy.sql.functions.accumulators import ArrayCollector, Collector, ordered
 from argosy.sql.functions.accumulators import Count as Count
@@ -32,7 +32,7 @@ class Sum(Count):
     def __init__(self) -> None:
         self.total = None
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values. Raises 22003 on overflow."""
         if not values:
             return
@@ -52,7 +52,7 @@ class Sum(Count):
                 reduce(DECIMAL_CONTEXT.add, values, ZERO if self.total is None else self.total)
             )
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the sum. Raises 22003 on overflow."""
         return check_integer(self.total) if type(self.total) is int else self.total
 
@@ -64,12 +64,12 @@ class Average(Sum):
         super().__init__()
         self._count = 0
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self._count += len(values)
         super().update(values)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the average, or None if there were no values."""
         if self.total is None:
             return None
@@ -83,7 +83,7 @@ class Average(Sum):
 class Total(Sum):
     """SQLite's TOTAL: a sum that is always a REAL, and 0.0 for no input."""
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the sum."""
         return check_real(float(self.total or 0))
 
@@ -94,12 +94,12 @@ class WideSum(Count):
     def __init__(self) -> None:
         self.total = None
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         if values:
             self.total = sum(values, self.total or 0)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the sum, or None if there were no values."""
         return None if self.total is None else Decimal(self.total)
 
@@ -111,7 +111,7 @@ class Bitwise(Count):
         self.total = None
         self._combine = combine
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         if values:
             self.total = reduce(self._combine, values if self.total is None else [self.total, *values])
@@ -123,7 +123,7 @@ class Min(Count):
     def __init__(self) -> None:
         self.total = None
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         if values:
             batch_min = min(values)
@@ -133,30 +133,30 @@ class Min(Count):
 class Max(Min):
     """MAX, which also serves as BOOL_OR."""
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         if values:
             batch_max = max(values)
             self.total = batch_max if self.total is None else max(self.total, batch_max)
 
 
-class DistinctAggregate:
+class DistinctAggregate(Count):
     """A wrapper that passes each distinct value to another accumulator once."""
 
     holds_values = False  # `seen` is accounted for instead.
 
     def __init__(self, inner: Count) -> None:
         self._inner = inner
-        self.seen: dict[Any, None] = {}
+        self.seen: dict[Value, None] = {}
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         seen = self.seen
         unseen = [value for value in dict.fromkeys(values) if value not in seen]
         seen.update(dict.fromkeys(unseen))
         self._inner.update(unseen)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the value of the wrapped aggregate."""
         return self._inner.result()
 
@@ -171,14 +171,14 @@ class StringAgg(Count):
         self._length = -len(separator)
         self._separator = separator
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values. Raises 22003 if the text gets too long."""
         if values:
             self._length += sum(map(len, values)) + len(values) * len(self._separator)
             check_length(self._length)
             self._parts.append(self._separator.join(values))
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the text, or None if there were no values."""
         if len(self._parts) > 1:  # A window asks after each row, and then only the new parts are left to join.
             self._parts = [self._separator.join(self._parts)]
@@ -193,7 +193,7 @@ class Variance(Count):
         self._population, self._stddev = population, stddev
         self._mean = self._sum_squares = 0.0
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         for value in map(float, values):
             self.total += 1
@@ -201,7 +201,7 @@ class Variance(Count):
             self._mean += delta / self.total
             self._sum_squares += delta * (value - self._mean)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the value of the aggregate, or None if there were too few values."""
         count = self.total if self._population else self.total - 1
         if count < 1:
@@ -306,14 +306,14 @@ def accumulator_factory(
     separator: str | None,
     order: Sequence[tuple[bool, bool]] = (),
     accumulator: Callable[[], Count] | None = None,
-) -> Callable[[], Any]:
+) -> Callable[[], Count]:
     """Return a function that creates the state of an aggregate for one group.
 
     A string aggregate without a constant `separator` takes pairs of a value and its separator. With `order`, the input
     also has sort keys, as `ordered` describes. `accumulator` replaces the one that `name` stands for.
     """
-    plain: Callable[..., Any] = accumulator or PLANNED_AGGREGATES[name].make
+    plain: Callable[..., Count] = accumulator or PLANNED_AGGREGATES[name].make
     if accumulator is None and PLANNED_AGGREGATES[name].has_separator:
         plain = partial(Collector, _join_with_separators) if separator is None else partial(plain, separator)
-    make: Callable[[], Any] = (lambda: DistinctAggregate(plain())) if distinct else plain
+    make: Callable[[], Count] = (lambda: DistinctAggregate(plain())) if distinct else plain
     return partial(ordered, make, order) if order else make

@@ -2,11 +2,11 @@
 
 from collections.abc import Callable
 from decimal import Context, Decimal, DecimalException
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, check_integer, check_real, normalize_numeric
 
@@ -14,17 +14,17 @@ from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, check_in
 REMAINDER_CONTEXT = Context(prec=2 * NUMERIC_PLACES_MAX + 1)
 
 
-def add(left: Any, right: Any) -> Any:
+def add(left: Value, right: Value) -> Value:
     """Add two INTEGERs. Raises 22003 on overflow."""
     return check_integer(left + right)
 
 
-def subtract(left: Any, right: Any) -> Any:
+def subtract(left: Value, right: Value) -> Value:
     """Subtract two INTEGERs. Raises 22003 on overflow."""
     return check_integer(left - right)
 
 
-def multiply(left: Any, right: Any) -> Any:
+def multiply(left: Value, right: Value) -> Value:
     """Multiply two INTEGERs. Raises 22003 on overflow."""
     return check_integer(left * right)
 
@@ -42,8 +42,8 @@ def remainder(left: int, right: int) -> int:
     return left - right * divide(left, right) if right != -1 else 0
 
 
-def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Any, Any], float]:
-    def calculate(left: Any, right: Any) -> float:
+def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Value, Value], float]:
+    def calculate(left: Value, right: Value) -> float:
         try:
             return check_real(operation(float(left), float(right)))
         except ZeroDivisionError:
@@ -54,8 +54,8 @@ def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Any,
     return calculate
 
 
-def _numeric_operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], Decimal]:
-    def calculate(left: Any, right: Any) -> Decimal:
+def _numeric_operator(operation: Callable[[Value, Value], Decimal]) -> Callable[[Value, Value], Decimal]:
+    def calculate(left: Value, right: Value) -> Decimal:
         try:
             return normalize_numeric(operation(left, right))
         except DecimalException:
@@ -77,7 +77,7 @@ def decimal_remainder(left: Decimal | int, right: Decimal | int) -> Decimal:
     return REMAINDER_CONTEXT.remainder(left, right)
 
 
-ARITHMETIC: dict[str, dict[Type, Callable[[Any, Any], Any]]] = {
+ARITHMETIC: dict[str, dict[Type, Callable[[Value, Value], Value]]] = {
     "+": {
         Type.INTEGER: add,
         Type.REAL: _real_operator(lambda a, b: a + b),
@@ -106,7 +106,7 @@ ARITHMETIC: dict[str, dict[Type, Callable[[Any, Any], Any]]] = {
 }
 
 
-def calculate_any(name: str, *operands: tuple[int, Any]) -> tuple[int, Any]:
+def calculate_any(name: str, *operands: tuple[int, Value]) -> tuple[int, Value]:
     """Apply an operator to two values of type ANY. The result is an integer if both of them are."""
     left, right = (CASTS[Type.REAL](value) if isinstance(value, str) else value for _, value in operands)
     return to_any(ARITHMETIC[name][Type.INTEGER if type(left) is type(right) is int else Type.REAL](left, right))

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
-from typing import Any
+from typing import TypeVar
 
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
@@ -11,6 +11,7 @@ from argosy.sql.base.temporal import read_timestamp, to_timestamp
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import EPOCH, MICROSECOND, date_to_days, days_to_date
 
+T = TypeVar("T")
 _EXTRACTORS: dict[str, Callable[[datetime], int]] = {
     "year": lambda dt: dt.year,
     "quarter": lambda dt: (dt.month + 2) // 3,
@@ -77,7 +78,7 @@ _TRUNCATORS: dict[str, Callable[[datetime], datetime]] = {
 TIME_PARTS = ("hour", "minute", "second", "microsecond", "milliseconds", "microseconds", "epoch")
 
 
-def lookup(table: dict[str, Any], name: str, description: str) -> Any:
+def lookup(table: dict[str, T], name: str, description: str) -> T:
     """Return the entry for a name that the user wrote. Raises 22023 with the list of names."""
     entry = table.get(name)
     if entry is None:

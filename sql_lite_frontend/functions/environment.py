@@ -7,9 +7,9 @@ which also keeps such calls out of constant folding. The simulator supplies its 
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
-from typing import Any
 from uuid import UUID
 
+from argosy.sql.base.rows import Value
 from argosy.sql.functions.limits import check_length
 
 
@@ -26,7 +26,7 @@ class Environment:
     statement_time: float
     clock: Callable[[], float]
     random_bytes: Callable[[int], bytes]
-    session: Callable[..., Any] | None = None
+    session: Callable[..., Value] | None = None
     zone: tzinfo = UTC
 
 

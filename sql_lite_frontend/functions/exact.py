@@ -18,10 +18,10 @@ from decimal import (
 )
 from functools import partial
 from math import isinf
-from typing import Any
 
 from argosy.sql.base.datatypes import registry
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
 from argosy.sql.functions import scalar
@@ -55,7 +55,7 @@ def to_real(value: Decimal) -> float:
     return check_real(float(value) + 0.0)
 
 
-CASTS: dict[Type, Callable[[Any], Any]] = {
+CASTS: dict[Type, Callable[[Value], Value]] = {
     **registry.CASTS,
     Type.NUMERIC: normalize_numeric,
     Type.REAL: to_real,
@@ -63,8 +63,8 @@ CASTS: dict[Type, Callable[[Any], Any]] = {
 }
 
 
-def _checked_operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], Decimal]:
-    def calculate(left: Any, right: Any) -> Decimal:
+def _checked_operator(operation: Callable[[Value, Value], Decimal]) -> Callable[[Value, Value], Decimal]:
+    def calculate(left: Value, right: Value) -> Decimal:
         try:
             return operation(left, right)
         except Overflow:

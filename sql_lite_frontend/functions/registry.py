@@ -114,7 +114,7 @@ Signature = tuple[tuple[PgType, ...], PgType]
 
 
 @dataclass(frozen=True)
-class Planned:
+class SpecialFunction:
     """A function whose calls the planner treats in a way of its own. Its subclass says how.
 
     `argosy` holds its signatures in that dialect, as in `int8 int4? -> text, float8/interval -> same`. The arguments
@@ -143,7 +143,7 @@ class Planned:
 
 
 @dataclass(frozen=True)
-class Aggregate(Planned):
+class Aggregate(SpecialFunction):
     """An aggregate function. `make` returns the accumulator of one group.
 
     An accumulator has one input, whose type is the argument of the signatures of Argosy's dialect.
@@ -165,7 +165,7 @@ class Aggregate(Planned):
 
 
 @dataclass(frozen=True)
-class SessionFunction(Planned):
+class SessionFunction(SpecialFunction):
     """A function that the method of `SessionCalls` with its name implements, because it may wait for the cluster."""
 
     _: KW_ONLY
@@ -178,7 +178,7 @@ class SessionFunction(Planned):
         return tuple(each.type or Type.NULL for each in self.signatures[Dialect.ARGOSY][-1][0])
 
 
-P = TypeVar("P", bound=Planned)
+P = TypeVar("P", bound=SpecialFunction)
 
 
 def by_name(entries: Iterable[P], dialect: Dialect | None = None) -> dict[str, P]:

@@ -8,10 +8,11 @@ import math
 from collections.abc import Callable, Iterator
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal
 from functools import partial
-from typing import Any, AnyStr
+from typing import AnyStr
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import (
     DECIMAL_CONTEXT,
     NUMERIC_PLACES_MAX,
@@ -27,7 +28,7 @@ from argosy.sql.functions.registry import Function, in_argosy, in_both, in_postg
 ROUND_PLACES_MAX = 300
 
 
-def _substr(text: Any, start: int, length: int | None = None) -> Any:
+def _substr(text: Value, start: int, length: int | None = None) -> Value:
     """Return a substring as SQLite does: `start` counts from 1, or from the end if it is negative."""
     size = len(text)
     first = start - 1 if start > 0 else (size + start if start < 0 else -1)
@@ -37,7 +38,7 @@ def _substr(text: Any, start: int, length: int | None = None) -> Any:
     return text[max(first, 0) : max(last, 0)]
 
 
-def round_half_away(value: Any, places: int = 0, rounding: str = ROUND_HALF_UP) -> Any:
+def round_half_away(value: Value, places: int = 0, rounding: str = ROUND_HALF_UP) -> Value:
     """Round to `places` decimal places, by default with ties away from zero."""
     if abs(places) > ROUND_PLACES_MAX:
         raise SqlError("22003", f"ROUND supports at most {ROUND_PLACES_MAX} decimal places")
@@ -52,7 +53,7 @@ WIDE_CONTEXT = DECIMAL_CONTEXT.copy()
 WIDE_CONTEXT.prec = NUMERIC_PLACES_MAX + 1
 
 
-def sign(value: Any) -> int:
+def sign(value: Value) -> int:
     """Return -1, 0 or 1."""
     return int(value > 0) - int(value < 0)
 

@@ -3,9 +3,9 @@
 import math
 from collections import Counter
 from collections.abc import Callable
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import check_real
 from argosy.sql.functions.accumulators import Collector, Count
 
@@ -18,7 +18,7 @@ class Regression(Count):
         self._statistic = statistic
         self.mean_x = self.mean_y = self.xx = self.yy = self.xy = 0.0
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of pairs."""
         for pair in values:
             y, x = map(float, pair)
@@ -30,7 +30,7 @@ class Regression(Count):
             self.yy += delta_y * (y - self.mean_y)
             self.xy += delta_x * (y - self.mean_y)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the statistic, or None if it is undefined."""
         try:
             return check_real(self._statistic(self)) if self.total else None
@@ -53,25 +53,25 @@ REGRESSIONS: dict[str, Callable[[Regression], float]] = {
 }
 
 
-def _fraction(pairs: list[tuple[Any, float]]) -> float:
+def _fraction(pairs: list[tuple[Value, float]]) -> float:
     fraction = pairs[0][1]
     if not 0 <= fraction <= 1:
         raise SqlError("22003", f"the percentile {fraction} is not between 0 and 1")
     return fraction
 
 
-def _interpolate(values: list[Any], fraction: float) -> float:
+def _interpolate(values: list[Value], fraction: float) -> float:
     position = fraction * (len(values) - 1)
     low, high = float(values[math.floor(position)]), float(values[math.ceil(position)])
     return check_real(low + (high - low) * (position % 1))
 
 
-def _discrete(pairs: list[tuple[Any, float]]) -> Any:
+def _discrete(pairs: list[tuple[Value, float]]) -> Value:
     return pairs[max(math.ceil(_fraction(pairs) * len(pairs)) - 1, 0)][0]
 
 
 # The percentiles receive sorted pairs of a value and the fraction, and `mode` receives sorted values.
-PERCENTILES: dict[str, Callable[[list[Any]], Any]] = {
+PERCENTILES: dict[str, Callable[[list[Value]], Value]] = {
     "percentile_cont": lambda pairs: _interpolate([each for each, _ in pairs], _fraction(pairs)),
     "percentile_disc": _discrete,
 }
@@ -87,6 +87,6 @@ def median() -> Count:
     return Collector(_median)
 
 
-def _median(values: list[Any]) -> float:
+def _median(values: list[Value]) -> float:
     values.sort()  # A window asks after each row, and then only the new values are out of order.
     return _interpolate(values, 0.5)

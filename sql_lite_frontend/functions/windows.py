@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
-from argosy.sql.functions.registry import Planned, by_name
+from argosy.sql.functions.registry import SpecialFunction, by_name
 
 Extent = tuple[int, int]  # the positions from the first up to but excluding the second
 
@@ -43,7 +43,7 @@ class Call(NamedTuple):
 
 
 @dataclass(frozen=True)
-class WindowFunction(Planned):
+class WindowFunction(SpecialFunction):
     """A function that needs OVER and is no aggregate."""
 
     compute: Callable[[Partition, Call], Iterator[Value]]

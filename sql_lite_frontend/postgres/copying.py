@@ -10,9 +10,10 @@ from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Row
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
-from argosy.sql.copying.decoder import RECORD_CHARS_MAX, Row, RowDecoder
+from argosy.sql.copying.decoder import RECORD_CHARS_MAX, RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
 from argosy.sql.executor.spill.spool import SpillFile, Spool

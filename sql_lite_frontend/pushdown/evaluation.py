@@ -8,8 +8,9 @@ import math
 from collections.abc import Callable, Sequence
 from functools import lru_cache, wraps
 from itertools import repeat
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import ParamSpec, TypeVar, cast
 
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.expression import nodes
@@ -89,7 +90,7 @@ def load_program(body: bytes, arguments: bytes) -> ProgramRun:
 class _Run:
     """The limits of a run's slices, and its filter."""
 
-    def __init__(self, compiled: CompiledProgram, arguments: list[Any]) -> None:
+    def __init__(self, compiled: CompiledProgram, arguments: list[Value]) -> None:
         self._compiled, self._arguments = compiled, arguments
         checked, slots = compiled.checked, compiled.program.slots
         self.bytes_max = SLICE_TEXT_BYTES_MAX // max(1, checked.text_passes)
@@ -123,7 +124,7 @@ class _Run:
 class _Projection(_Run):
     """A run that returns rows. It ends with the first slice that has any, because the client may need no more."""
 
-    def __init__(self, compiled: CompiledProgram, arguments: list[Any]) -> None:
+    def __init__(self, compiled: CompiledProgram, arguments: list[Value]) -> None:
         super().__init__(compiled, arguments)
         self._rows: Rows = []
 
@@ -145,9 +146,9 @@ class _Aggregation(_Run):
     A group can have several rows. The client aggregates the rows again, and skips NULL totals as usual.
     """
 
-    def __init__(self, compiled: CompiledProgram, arguments: list[Any]) -> None:
+    def __init__(self, compiled: CompiledProgram, arguments: list[Value]) -> None:
         super().__init__(compiled, arguments)
-        self._groups: dict[tuple[Any, ...], list[Count]] = {}
+        self._groups: dict[Row, list[Count]] = {}
 
     @_declining
     def add(self, values: list[bytes]) -> None:
@@ -167,10 +168,10 @@ class _Aggregation(_Run):
         new_groups = len(groups) - known if known else 0
         self.is_full = len(groups) + 2 * new_groups > GROUPS_MAX or self._held_bytes() > HELD_BYTES_MAX
 
-    def _partition(self, rows: Rows) -> dict[tuple[Any, ...], Rows]:
+    def _partition(self, rows: Rows) -> dict[Row, Rows]:
         if not self._compiled.checked.outputs:
             return {(): rows}
-        parts: dict[tuple[Any, ...], Rows] = {}
+        parts: dict[Row, Rows] = {}
         for key, row in zip(self._project(rows), rows, strict=True):
             part = parts.get(key)
             if part is not None:

@@ -7,9 +7,9 @@ build text are left out, because a small input can make them slow or large.
 
 import operator
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
 
 from argosy.sql.base.datatypes.registry import CASTS
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
 from argosy.sql.base.values import ilike, like
 from argosy.sql.expression.compiler import COMPARISON_OPS
@@ -42,7 +42,7 @@ def program_name(operation: Operation) -> str:
     return str(getattr(operation.function, "program_name", operation.name))
 
 
-def _postgres_arithmetic(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Any]]]:
+def _postgres_arithmetic(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Value]]]:
     from argosy.sql.functions.postgres.arithmetic import PROGRAM_OPERATORS
 
     if name in PROGRAM_OPERATORS and types == (PROGRAM_OPERATORS[name][0],) * 2:
@@ -78,7 +78,7 @@ def _choice(name: str, operands: tuple[Expression, ...], result: Type) -> Operat
     return Operation(name, operands, result, nullable) if values and is_valid else None
 
 
-def _functions(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Any]]]:
+def _functions(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Value]]]:
     """Yield the result type and implementation of each strict function `name` that takes operands of these types."""
     if name in ARITHMETIC and len(types) == 2 and set(types) <= set(NUMBER_TYPES):
         widest = max(types, key=NUMBER_TYPES.index)
@@ -99,7 +99,7 @@ def _functions(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Calla
         yield from _casts(name, types[0])
 
 
-def _casts(name: str, source: Type) -> Iterator[tuple[Type, Callable[..., Any]]]:
+def _casts(name: str, source: Type) -> Iterator[tuple[Type, Callable[..., Value]]]:
     """Yield the casts among numbers, and among dates and timestamps."""
     for target in next((family for family in _CAST_FAMILIES if source in family), ()):
         if name != f"to_{target}" or target is source:

@@ -1,9 +1,10 @@
 """The commands that describe the connection, the database, and its tables, indexes and functions."""
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.rows import Row
 from argosy.sql.base.values import ilike
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.dml import column_default
@@ -14,6 +15,7 @@ from argosy.sql.statements.reflection.definitions import foreign_key_text, objec
 from argosy.sql.statements.reflection.objects import Catalog
 from argosy.sql.statements.sql_text import format_type
 from argosy.sql.storage.catalog import Column, Index, Sequence, Table
+from argosy.sql.storage.descriptors import Check, ForeignKey, View
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
@@ -47,7 +49,7 @@ def _describe_table(shell: "Shell", table: Table, catalog: Catalog) -> None:
     if table.checks:
         rows = [(each.name, each.text + " NOT VALID" * (not each.validated)) for each in table.checks]
         shell.show(CHECK_HEADERS, iter([rows]))
-    references: list[tuple[Any, ...]] = [
+    references: list[Row] = [
         (key.name, child.name, foreign_key_text(child, key) + " NOT VALID" * (not key.validated))
         for child in catalog.tables.values()
         for key in child.foreign_keys
@@ -58,7 +60,7 @@ def _describe_table(shell: "Shell", table: Table, catalog: Catalog) -> None:
     _show_comments(shell, (table, *table.columns, *table.indexes, *table.checks, *table.foreign_keys))
 
 
-def _show_comments(shell: "Shell", objects: tuple[Any, ...]) -> None:
+def _show_comments(shell: "Shell", objects: tuple[Table | View | Column | Index | Check | ForeignKey, ...]) -> None:
     if rows := [(each.name, each.comment) for each in objects if each.comment]:
         shell.show(("name", "comment"), iter([rows]))
 
@@ -78,14 +80,14 @@ def list_sequences(shell: "Shell", _: str) -> None:
     shell.show(SEQUENCE_HEADERS, iter([list(map(_sequence_row, sequences))]))
 
 
-def _sequence_row(sequence: Sequence) -> tuple[Any, ...]:
+def _sequence_row(sequence: Sequence) -> Row:
     return sequence.name, sequence.start, sequence.increment, sequence.minimum, sequence.maximum, sequence.cycle
 
 
 def list_tables(shell: "Shell", _: str) -> None:
     """List all tables."""
     tables = shell.catalog.current_tables(shell.session.transaction).values()
-    rows: list[tuple[Any, ...]] = [(each.name, len(each.visible_columns), _key_names(each)) for each in tables]
+    rows: list[Row] = [(each.name, len(each.visible_columns), _key_names(each)) for each in tables]
     shell.show(("table", "columns", "primary key"), iter([rows]))
 
 
@@ -143,12 +145,12 @@ def list_functions(shell: "Shell", _: str) -> None:
     shell.show(("function", "takes", "gives"), iter([sorted(rows)]))
 
 
-def _index_rows(table: Table) -> list[tuple[Any, ...]]:
+def _index_rows(table: Table) -> list[Row]:
     key = [(table.name, "primary key", _key_names(table), True, "ready")] * (not table.has_hidden_key)
     return [*key, *(_index_row(table, each) for each in table.indexes)]
 
 
-def _index_row(table: Table, index: Index) -> tuple[Any, ...]:
+def _index_row(table: Table, index: Index) -> Row:
     keys = (
         table.key_column(index, each).name + " DESC" * (at in index.descending) for at, each in enumerate(index.columns)
     )
@@ -166,7 +168,7 @@ def _key_names(table: Table) -> str:
     return "" if table.has_hidden_key else table.column_names(table.primary_key)
 
 
-def _column_row(table: Table, position: int) -> tuple[Any, ...]:
+def _column_row(table: Table, position: int) -> Row:
     column = table.columns[position]
     key = f"primary {table.primary_key.index(position) + 1}" if position in table.primary_key else ""
     return column.name, format_type(column), "" if column.not_null else "yes", _format_default(column), key

@@ -5,12 +5,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice
-from typing import Any
+from typing import TypeVar
 
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import strip_comments
 from argosy.sql.parser.schema import changes
@@ -20,7 +21,7 @@ from argosy.sql.shell import meta_commands
 from argosy.sql.shell.cancellation import Canceller, Runner
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.errors import ShellError, format_error
-from argosy.sql.shell.console.formats import FORMATTERS, Rows, format_row_count
+from argosy.sql.shell.console.formats import FORMATTERS, format_row_count
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
@@ -28,6 +29,7 @@ from argosy.sql.shell.psql_copy.command import copy_rows
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
 
+T = TypeVar("T")
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # On a terminal, these formats are followed by a row count.
 COPY_KEYWORD = re.compile(r"(?:\\copy|(?i:COPY))\b")
 CANCELLED_STATES = ("57014", "40003")
@@ -75,7 +77,7 @@ class Shell:
         self.notices: set[str] = set()  # those that were printed, since each is printed only once
         self.quit_requested = False
 
-    def run(self, coroutine: Coro[Any]) -> Any:
+    def run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. Raises its exception, or SQLSTATE 57014 after Ctrl-C."""
         return self.canceller.run(coroutine)
 
@@ -190,7 +192,7 @@ class Shell:
         self.screen.show(chunks())
 
 
-def command_tag(statement: Any) -> str:
+def command_tag(statement: Statement) -> str:
     """Return the statement's name for the status line, such as `CREATE TABLE`. It derives from the AST class name."""
     if isinstance(statement, ast.TransactionStmt):
         return statement.action.upper()

@@ -7,22 +7,23 @@ EXPLAIN ANALYZE wraps every operator to count its rows, batches and time. The re
 excludes the time of the operator's inputs. Other statements are not instrumented and pay nothing for this.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
+from argosy.sql.base.rows import Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan
 from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.compiler import Rows
+from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.txn.client.database import KvDatabase
 
-Annotator = Callable[[Any], str]  # Returns the annotation for a node's line.
+Annotator = Callable[[plan.Root], str]  # Returns the annotation for a node's line.
 
 
 def format_plan(prepared: plan.PreparedPlan, annotate: Annotator) -> list[str]:
@@ -33,14 +34,14 @@ def format_plan(prepared: plan.PreparedPlan, annotate: Annotator) -> list[str]:
     return lines
 
 
-def _format_tree(node: Any, depth: int, annotate: Annotator) -> Iterator[str]:
+def _format_tree(node: plan.Root, depth: int, annotate: Annotator) -> Iterator[str]:
     annotation = annotate(node)
     yield "  " * depth + _format_node(node) + (f"  ({annotation})" if annotation else "")
     for each in plan.children(node):
         yield from _format_tree(each, depth + 1, annotate)
 
 
-def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequence[Any]) -> Coro[dict[int, str]]:
+def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequence[Value]) -> Coro[dict[int, str]]:
     """Describe the ranges that each scan reads and the work that they do, keyed by the `id` of the scan node.
 
     If the spans depend on values that are known only at run time, the description covers the whole table or index.
@@ -48,7 +49,7 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
     descriptions: dict[int, str] = {}
     lookup_scans: set[int] = set()
     aggregations: dict[int, str] = {}
-    stack: list[Any] = [prepared.root, *(each.query for each in prepared.init_plans)]
+    stack: list[plan.Root] = [prepared.root, *(each.query for each in prepared.init_plans)]
     while stack:
         node = stack.pop()
         stack += plan.children(node)
@@ -92,7 +93,7 @@ def _describe_ranges(bounds: list[tuple[bytes, bytes]], database: KvDatabase) ->
     return f"{len(group_ids)} {qualifier}ranges: {id_list}"
 
 
-def _format_node(node: Any) -> str:
+def _format_node(node: plan.Root) -> str:
     match node:
         case plan.Scan():
             return _format_scan(node)
@@ -128,7 +129,7 @@ def _format_node(node: Any) -> str:
     return _format_query_node(node)
 
 
-def _format_query_node(node: Any) -> str:
+def _format_query_node(node: plan.Root) -> str:
     match node:
         case plan.Window():
             calls = (
@@ -180,7 +181,7 @@ def _format_returning(node: plan.Insert | plan.Update | plan.Delete) -> str:
     return "" if node.returning is None else f" returning {_comma_list(node.returning.expressions)}"
 
 
-def _comma_list(parts: Any) -> str:
+def _comma_list(parts: Iterable[object]) -> str:
     return ", ".join(map(str, parts))
 
 
@@ -220,8 +221,8 @@ def _format_scan(scan: plan.Scan) -> str:
     return " ".join(parts)
 
 
-def _format_equality(name: str, values: Any) -> str:
-    if plan.is_subquery_values(values[0]) and len(values) == 1:
+def _format_equality(name: str, values: Sequence[Expression]) -> str:
+    if isinstance(values[0], Operation) and plan.is_subquery_values(values[0]) and len(values) == 1:
         return f"{name} in {values[0].arguments[0]}"
     if len(values) > 1:
         return f"{name} in ({_comma_list(values)})"
@@ -263,7 +264,7 @@ class Profiler:
         self.now = now
         self.node_stats: dict[int, OperatorStats] = {}
 
-    def instrument(self, node: Any, factory: OperatorFactory) -> OperatorFactory:
+    def instrument(self, node: plan.Root, factory: OperatorFactory) -> OperatorFactory:
         """Wrap a node's operator factory so that its operators record statistics."""
         stats = self.node_stats[id(node)] = OperatorStats()
 
@@ -273,7 +274,7 @@ class Profiler:
 
         return make_profiled
 
-    def annotation(self, node: Any) -> str:
+    def annotation(self, node: plan.Root) -> str:
         """Format a node's statistics. Returns "" if it never ran, as with the right scan of a lookup join."""
         stats = self.node_stats.get(id(node))
         if stats is None or not stats.loops:

@@ -1,20 +1,22 @@
 """SET, RESET, PRAGMA and SHOW of a setting. They need no transaction and send no request."""
 
-from typing import Any
-
+from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import MAINTENANCE_PRAGMAS, SETTINGS, TRANSACTION_SETTINGS, checked_value, find_setting
 from argosy.sql.executor.transaction_state import SessionState, TransactionState
 from argosy.sql.parser import ast
+from argosy.sql.parser.statement import Statement
 
 
-def concerns_connection(statement: Any) -> bool:
+def concerns_connection(statement: Statement) -> bool:
     """Return whether the statement sets or shows a setting that outlasts the transaction."""
     if not isinstance(statement, ast.SettingStmt) or statement.name in TRANSACTION_SETTINGS:
         return False
     return not (isinstance(statement, ast.Set) and statement.local)
 
 
-def execute_setting(statement: Any, session: SessionState, state: TransactionState | None) -> tuple[str, Any] | None:
+def execute_setting(
+    statement: ast.SettingStmt, session: SessionState, state: TransactionState | None
+) -> tuple[str, Value] | None:
     """Execute the statement, and return the name and the value that it shows, if any. Raises 0A000 or 22023."""
     match statement:
         case ast.Set(name, value, local, location):
@@ -31,7 +33,7 @@ def execute_setting(statement: Any, session: SessionState, state: TransactionSta
     return None
 
 
-def _pragma(statement: ast.Pragma, session: SessionState, state: TransactionState | None) -> tuple[str, Any] | None:
+def _pragma(statement: ast.Pragma, session: SessionState, state: TransactionState | None) -> tuple[str, Value] | None:
     """Set or show a pragma. As in SQLite, a switch shows as 0 or 1, and `journal_mode` shows the mode in effect."""
     name = statement.name
     setting = find_setting(name, statement.location, pragma=True)

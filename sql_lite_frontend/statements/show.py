@@ -10,6 +10,7 @@ from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, NodeSt
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.statements.reflection.definitions import object_statements
@@ -49,7 +50,6 @@ SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
         "load": NUMBER,
     },
 }
-Rows = list[tuple[Any, ...]]
 PrefixNames = list[tuple[bytes, str]]  # key prefixes of tables and indexes, with their names
 
 
@@ -89,7 +89,7 @@ def _catalog_rows(statement: ast.Show, catalog: Catalog) -> Rows:
     return [(named.name, each) for each in object_statements(named.name, catalog)]
 
 
-def _request(router: Router, message: Any) -> Coro[Any]:
+def _request(router: Router, message: object) -> Coro[Any]:
     reply = yield from router.call_pd(message, REQUEST_TIMEOUT_SECONDS)
     if reply is None or isinstance(reply, Refused):
         raise Unavailable("the placement driver did not respond; check that a majority of its nodes are running")
@@ -106,7 +106,7 @@ def _list_ranges(router: Router, start: bytes, end: bytes) -> Coro[list[RangeSta
     return ranges
 
 
-def _node_row(node: NodeStatus) -> tuple[Any, ...]:
+def _node_row(node: NodeStatus) -> Row:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
     return (
         node.node,
@@ -119,7 +119,7 @@ def _node_row(node: NodeStatus) -> tuple[Any, ...]:
     )
 
 
-def _range_row(status: RangeStatus, names: PrefixNames) -> tuple[Any, ...]:
+def _range_row(status: RangeStatus, names: PrefixNames) -> Row:
     descriptor = status.descriptor
     start, end = (_format_key(each, names) for each in (descriptor.start, descriptor.end))
     return descriptor.group_id, start, end, format_replicas(descriptor), status.leader or None, status.size, status.load

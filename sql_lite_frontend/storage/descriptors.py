@@ -8,7 +8,7 @@ Expressions and queries are stored as SQL text, which shows its dialect (sql_lit
 
 from collections.abc import Sequence as Items
 from dataclasses import dataclass, replace
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
 from argosy.sql.base.datatypes.definition import DataType
@@ -188,6 +188,9 @@ class ForeignKey:
     initially_deferred: bool = False
     validated: bool = True
     comment: str = ""
+
+
+Commentable = TypeVar("Commentable", Column, Index, Check, ForeignKey)
 
 
 def constraint_timing(key: ForeignKey | Index) -> str:

@@ -10,9 +10,9 @@ A key that would be too long is shortened (sql_lite_frontend/storage/long_keys.p
 
 from collections.abc import Callable, Sequence
 from operator import itemgetter
-from typing import Any
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.key_encoding import encode_tuple
@@ -20,7 +20,6 @@ from argosy.sql.storage.long_keys import stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
-Row = tuple[Any, ...]
 SHOWN_CHARS_MAX = 40  # characters of a value that an error message shows
 
 
@@ -57,7 +56,7 @@ def _format_values(names: str, values: Row, postgres: bool) -> str:
     return f"({names}){'=' if postgres else ' = '}({', '.join(truncated)})"
 
 
-def _postgres_text(value: Any) -> str:
+def _postgres_text(value: Value) -> str:
     if value is None or isinstance(value, bool):
         return {None: "null", True: "t", False: "f"}[value]
     return f"\\x{value.hex()}" if isinstance(value, bytes) else str(value)

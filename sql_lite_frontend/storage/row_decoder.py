@@ -8,9 +8,9 @@ import ast
 from collections.abc import Callable, Sequence
 from functools import cache
 from itertools import groupby
-from typing import Any
 
 from argosy.sql.base.floats import NAN
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
@@ -19,7 +19,7 @@ from argosy.sql.storage.row_encoding import FIRST_VERSION_BYTE, VALUE_DECODERS, 
 
 VALUE_VAR, NULLS_VAR, HEADER_VAR, OUT_VAR = "value", "nulls", "head", "out"
 KeyValues = list[tuple[bytes, bytes]]
-RowDecoder = Callable[[KeyValues, Sequence[Any]], list[tuple[Any, ...]]]
+RowDecoder = Callable[[KeyValues, Sequence[Value]], list[Row]]
 
 
 def null_bitmap(header: bytes, version_byte: int) -> int:
@@ -37,7 +37,7 @@ def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expre
     def decoder(version_byte: int) -> RowDecoder:
         return _compile_version(layout, version_byte - FIRST_VERSION_BYTE, fields, condition)
 
-    def decode(pairs: KeyValues, params: Sequence[Any]) -> list[tuple[Any, ...]]:
+    def decode(pairs: KeyValues, params: Sequence[Value]) -> list[Row]:
         rows = []
         for version_byte, run in groupby(pairs, lambda pair: pair[1][0]):
             rows += decoder(version_byte)(list(run), params)
@@ -46,12 +46,12 @@ def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expre
     return decode
 
 
-def encode_constant(kind: Type, value: Any) -> bytes:
+def encode_constant(kind: Type, value: Value) -> bytes:
     """Encode a value for a descriptor, as a one-column row. NULL is empty."""
     return b"" if value is None else row_layout((kind,)).encode((value,))
 
 
-def decode_constant(kind: Type, stored: bytes) -> Any:
+def decode_constant(kind: Type, stored: bytes) -> Value:
     """Decode the result of `encode_constant`."""
     if not stored:
         return None

@@ -4,8 +4,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import Rows
@@ -27,9 +28,9 @@ class TableRows:
     """The rows of a system table, with the hash indexes that statements have needed, by column positions."""
 
     rows: Rows
-    indexes: dict[tuple[int, ...], dict[tuple[Any, ...], Rows]] = field(default_factory=dict)
+    indexes: dict[tuple[int, ...], dict[tuple[Value, ...], Rows]] = field(default_factory=dict)
 
-    def find(self, positions: tuple[int, ...], values: tuple[Any, ...]) -> Rows:
+    def find(self, positions: tuple[int, ...], values: tuple[Value, ...]) -> Rows:
         """Return the rows whose columns at `positions` equal `values`."""
         if not positions:
             return self.rows

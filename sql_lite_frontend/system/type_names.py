@@ -1,7 +1,6 @@
 """Types as the catalog names them: format_type, the input of regtype, and the precisions in information_schema."""
 
 import re
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.times import INTERVAL_MASKS
 from argosy.sql.base.datatypes.definition import LENGTH_HEADER
@@ -15,6 +14,7 @@ from argosy.sql.base.datatypes.pg_types import (
 )
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.relations import PUBLIC
+from argosy.sql.base.types import Typed
 
 OIDS = {name: each.oid for name, each in TYPES_BY_NAME.items()}
 _ANY_PRECISION = 0xFFFF
@@ -56,7 +56,7 @@ def find_type(oid: int) -> PgType:
     return oid.kind if isinstance(oid, EnumOid) else TYPES_BY_OID[oid]
 
 
-def type_key(typed: Any, qualified: bool = False) -> tuple[int, int]:
+def type_key(typed: Typed, qualified: bool = False) -> tuple[int, int]:
     """Return the OID and the modifier of a column's or a value's type."""
     return oid_of(pg_type_of(typed), qualified), type_modifier(typed)
 

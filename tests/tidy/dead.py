@@ -4,19 +4,19 @@ from pathlib import Path
 
 from vulture import Vulture
 
+from argosy.sql.functions.session import SESSION_FUNCTIONS
 from tests.tidy.sources import modules
 
 CONFIDENCE = 60  # percent
 # click, prompt_toolkit and pytest call functions with these decorators.
 DECORATORS = ["@click.*", "@*.command", "@keys.*", "@pytest.fixture"]
 DECORATORS += ["@form", "@cast_rule", "@set_function"]  # The binder finds such functions in its registries.
-DECORATORS += ["@rows_of"]  # These compute the rows of system tables.
 
 # Names that are used only from outside the project, with the reason.
 OUTSIDE = {
     "__getattr__": "Python calls it for the lazily imported names of a module",
     "__dir__": "Python calls it for `dir(argosy)`",
-    "[A-Z]*_ARRAY": "`Type.array` finds these members by their values",
+    **dict.fromkeys(SESSION_FUNCTIONS, "the executor finds the method by the name in the function's entry"),
     "pytest_*": "pytest calls its hooks by their names",
     "list_commands": "click calls it",
     "format_commands": "click calls it",

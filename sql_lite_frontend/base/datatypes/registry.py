@@ -28,7 +28,7 @@ REGISTERED_TYPES: list[DataType] = []
 TYPE_NAMES: dict[str, DataType] = {}  # the names of Argosy's dialect, in upper case
 SQL_TYPES: dict[type, Type] = {}  # by the Python class of a value
 TEXT_FORM_TYPES: list[Type] = []  # They are written as quoted text, so a text parameter can stand for them too.
-CASTS: dict[Type, Converter] = {Type.ANY: to_any}  # Each takes a value of any type that `can_cast` allows.
+CASTS: dict[Type, Converter] = {}  # Each takes a value of any type that `can_cast` allows.
 # Names of several words that are recognized only so that the error can give them in full.
 REFUSED_TYPE_NAMES = ("TIME WITH TIME ZONE", "BIT VARYING")
 _TO_TEXT: dict[type, Writer] = {Array: lambda array: format_array(array, _element_to_text)}
@@ -124,3 +124,4 @@ for _each in (
     *DYNAMIC_TYPES, *VECTOR_TYPES,
 ):  # fmt: skip
     register(_each)
+CASTS[Type.ANY] = to_any

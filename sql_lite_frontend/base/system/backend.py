@@ -2,16 +2,17 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from argosy.sql.base.datatypes import pg_types
 from argosy.sql.base.datatypes.definition import Writer
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import TypeInfo
 
 SERVER_VERSION = "17.0"  # Clients choose their catalog queries by this version.
 
 # A source of the rows of a system table. A row maps column names to values, and may leave out any column.
-RowSource = Callable[[], Iterable[Mapping[str, Any]]]
+RowSource = Callable[[], Iterable[Mapping[str, Value]]]
 
 
 class Role(NamedTuple):

@@ -1,14 +1,14 @@
 """The functions that compare the elements of arrays: searching, containment, ANY and ALL."""
 
 from collections.abc import Callable, Iterator
-from typing import Any
 
 from argosy.sql.base.arrays import SUBSCRIPT_MAX, Array
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.functions.arrays.shapes import with_items
 
 
-def equals_any(value: Any, array: Array | None) -> bool | None:
+def equals_any(value: Value, array: Array | None) -> bool | None:
     """Evaluate `value = ANY (array)`."""
     if array is None:
         return None
@@ -18,7 +18,9 @@ def equals_any(value: Any, array: Array | None) -> bool | None:
     return value in members or (None if None in members else False)
 
 
-def quantify(test: Callable[..., bool | None], deciding: bool, value: Any, array: Array | None, *rest: Any) -> Any:
+def quantify(
+    test: Callable[..., bool | None], deciding: bool, value: Value, array: Array | None, *rest: Value
+) -> Value:
     """Evaluate ANY, which a true result of `test(value, element, *rest)` decides, or ALL, which a false one decides."""
     if array is None:
         return None
@@ -47,13 +49,13 @@ def overlaps(left: Array, right: Array) -> bool:
     return any(each is not None for each in left.members & right.members)
 
 
-def _subscripts_of(array: Array, value: Any) -> Iterator[int]:
+def _subscripts_of(array: Array, value: Value) -> Iterator[int]:
     if len(array.shape) > 1:
         raise SqlError("0A000", "searching for elements in multidimensional arrays is not supported")
     return (at for at, each in enumerate(array.items, array.shape[0][0] if array.shape else 1) if each == value)
 
 
-def position(array: Array | None, value: Any, start: int | None = -SUBSCRIPT_MAX - 1) -> int | None:
+def position(array: Array | None, value: Value, start: int | None = -SUBSCRIPT_MAX - 1) -> int | None:
     """Return the first subscript from `start` whose element is `value`, which may be NULL."""
     if array is None or not array.items:
         return None
@@ -62,18 +64,18 @@ def position(array: Array | None, value: Any, start: int | None = -SUBSCRIPT_MAX
     return next((each for each in _subscripts_of(array, value) if each >= start), None)
 
 
-def positions(array: Array | None, value: Any) -> Array | None:
+def positions(array: Array | None, value: Value) -> Array | None:
     """Return all subscripts whose element is `value`."""
     return None if array is None else Array(_subscripts_of(array, value))
 
 
-def remove(array: Array | None, value: Any) -> Array | None:
+def remove(array: Array | None, value: Value) -> Array | None:
     """Return the array without the elements that are `value`."""
     if array is not None and len(array.shape) > 1:
         raise SqlError("0A000", "removing elements from multidimensional arrays is not supported")
     return None if array is None else with_items(array, [each for each in array.items if each != value])
 
 
-def replace(array: Array | None, old: Any, new: Any) -> Array | None:
+def replace(array: Array | None, old: Value, new: Value) -> Array | None:
     """Return the array with `new` in the place of each element that is `old`."""
     return None if array is None else Array([new if each == old else each for each in array.items], array.shape)

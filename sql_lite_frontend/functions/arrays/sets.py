@@ -4,15 +4,14 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import tzinfo
 from itertools import count
-from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, quote_element
 from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.types import JSON_TYPES, Type
+from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.types import JSON_TYPES, Type, Typed
 
-Row = tuple[Any, ...]
 _SEPARATORS = re.compile(r"[\s,:]*")
 
 
@@ -43,7 +42,7 @@ def integers(start: int, stop: int, step: int) -> Iterable[Row]:
     return zip(range(start, stop + (1 if step > 0 else -1), step))
 
 
-def series(add: Callable[..., Any], start: Any, stop: Any, step: Any, *rest: Any) -> Iterator[Row]:
+def series(add: Callable[..., Value], start: Value, stop: Value, step: Value, *rest: Value) -> Iterator[Row]:
     """Yield the values from `start` to `stop`. `add(value, step, *rest)` returns the next one."""
     value, ascending = start, add(start, step, *rest) > start
     while True:
@@ -56,7 +55,7 @@ def series(add: Callable[..., Any], start: Any, stop: Any, step: Any, *rest: Any
         value = following
 
 
-def _json_parts(name: str, bracket: str, text: str) -> Iterator[tuple[Any, str]]:
+def _json_parts(name: str, bracket: str, text: str) -> Iterator[tuple[Value, str]]:
     """Yield the value and the source text of each element of a JSON array, or of each key and value of an object."""
     text = text.strip()
     if text[0] != bracket:
@@ -68,7 +67,7 @@ def _json_parts(name: str, bracket: str, text: str) -> Iterator[tuple[Any, str]]
         yield value, text[start:end]
 
 
-def _json_result(value: Any, source: str, as_text: bool) -> str | None:
+def _json_result(value: Value, source: str, as_text: bool) -> str | None:
     return value if as_text and (value is None or isinstance(value, str)) else source
 
 
@@ -108,7 +107,7 @@ def _column_text(source: str, kind: Type) -> str | None:
     return str(json_text.load(source)) if source[0] == '"' and kind not in JSON_TYPES else source
 
 
-def json_records(name: str, columns: Mapping[str, Any], text: str | None, zone: tzinfo) -> Iterator[Row]:
+def json_records(name: str, columns: Mapping[str, Typed], text: str | None, zone: tzinfo) -> Iterator[Row]:
     """Yield a row for an object or, in a function named `…set`, for each object of an array.
 
     `columns` maps the keys to anything that has a column's type.

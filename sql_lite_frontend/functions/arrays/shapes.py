@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from itertools import product, zip_longest
 from math import prod
-from typing import Any
 
 from argosy.sql.base.arrays import ELEMENTS_MAX, Array, Shape, format_bounds, too_many_elements
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 
 EMPTY = Array()
 
@@ -52,7 +52,7 @@ def _offset(shape: Shape, subscripts: Sequence[int]) -> int | None:
     return offset
 
 
-def subscript(array: Array, *subscripts: int) -> Any:
+def subscript(array: Array, *subscripts: int) -> Value:
     """Return an element, or None if the array has no such element."""
     offset = _offset(array.shape, subscripts)
     return None if offset is None else array.items[offset]
@@ -72,14 +72,14 @@ def take_slice(array: Array, *limits: int) -> Array:
     return Array([array.items[sum(each)] for each in product(*offsets)], tuple((1, len(each)) for each in offsets))
 
 
-def set_elements(array: Array | None, *changes: Any) -> Array | None:
+def set_elements(array: Array | None, *changes: Value) -> Array | None:
     """Return the array with elements replaced. `changes` alternates arrays of subscripts and values."""
     for subscripts, value in zip(changes[::2], changes[1::2], strict=True):
         array = _set_element(array, subscripts.items, value)
     return array
 
 
-def _set_element(array: Array | None, subscripts: Sequence[Any], value: Any) -> Array:
+def _set_element(array: Array | None, subscripts: Sequence[Value], value: Value) -> Array:
     """Return the array with one element replaced. An array of one dimension grows, with NULLs in any gap."""
     if None in subscripts:
         raise SqlError("22004", "array subscript in assignment must not be null")
@@ -100,7 +100,7 @@ def _set_element(array: Array | None, subscripts: Sequence[Any], value: Any) -> 
     return Array(items, shape)
 
 
-def with_items(array: Array, items: Sequence[Any]) -> Array:
+def with_items(array: Array, items: Sequence[Value]) -> Array:
     """Return an array of one dimension that starts at the same subscript as `array`."""
     return Array(items, ((array.shape[0][0] if array.shape else 1, len(items)),))
 
@@ -111,13 +111,13 @@ def _one_dimensional(array: Array | None) -> Array:
     return array or EMPTY
 
 
-def append(array: Array | None, value: Any) -> Array:
+def append(array: Array | None, value: Value) -> Array:
     """Add an element at the end. NULL counts as an empty array."""
     array = _one_dimensional(array)
     return with_items(array, (*array.items, value))
 
 
-def prepend(value: Any, array: Array | None) -> Array:
+def prepend(value: Value, array: Array | None) -> Array:
     """Add an element at the start. NULL counts as an empty array."""
     array = _one_dimensional(array)
     return with_items(array, (value, *array.items))
@@ -137,7 +137,7 @@ def concatenate(left: Array | None, right: Array | None) -> Array | None:
     return Array(left.items + right.items, ((first, count + added[1]), *row_shape))
 
 
-def fill(value: Any, lengths: Array | None, lowers: Array | None = EMPTY) -> Array:
+def fill(value: Value, lengths: Array | None, lowers: Array | None = EMPTY) -> Array:
     """Return an array of the given dimensions in which every element is `value`."""
     if lengths is None or lowers is None or None in lengths.items + lowers.items:
         raise SqlError("22004", "the dimensions and lower bounds of an array cannot be null")

@@ -7,13 +7,13 @@ index in an array.
 import re
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import DECODER, DEPTH_MAX
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 
-MISSING: Any = object()
+MISSING: Value = object()
 APPEND = 1 << 63  # the index after the last element, written `[#]`
 Step = str | int
 Path = Sequence[Step]
@@ -76,7 +76,7 @@ def arrow_path(step: Step) -> Path:
     return sqlite_path(step) if isinstance(step, str) and is_sqlite_path(step) else (step,)
 
 
-def slot(container: Any, step: Step) -> Any:
+def slot(container: Value, step: Step) -> Value:
     """Return the key or the index that a step means in `container`, whether or not it exists, or else MISSING."""
     if isinstance(container, dict):
         return step if isinstance(step, str) else MISSING
@@ -87,12 +87,12 @@ def slot(container: Any, step: Step) -> Any:
     return len(container) if step == APPEND else step + len(container) if step < 0 else step
 
 
-def has_slot(container: Any, key: Any) -> bool:
+def has_slot(container: Value, key: Value) -> bool:
     """Return whether a result of `slot` exists in `container`."""
     return key is not MISSING and (key in container if isinstance(container, dict) else 0 <= key < len(container))
 
 
-def follow(value: Any, path: Path) -> Any:
+def follow(value: Value, path: Path) -> Value:
     """Return the part of a loaded value at `path`, or MISSING."""
     for step in path:
         key = slot(value, step)
@@ -112,7 +112,7 @@ def source_text(text: str, path: Path) -> str:
             parts.append((value, text[position:end]))
             position = end
         sources = [source for _, source in parts]
-        members: Any = (
+        members: Value = (
             sources if text[0] == "[" else dict(zip((key for key, _ in parts[::2]), sources[1::2], strict=True))
         )
         text = members[slot(members, step)]

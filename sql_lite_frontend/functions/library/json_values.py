@@ -4,11 +4,10 @@ PostgreSQL's functions return parts of a value as TEXT. SQLite's return a number
 is the type ANY (sql_lite_frontend/base/types.py).
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from decimal import Decimal
 from functools import partial
-from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, format_json
@@ -16,6 +15,7 @@ from argosy.sql.base.datatypes.builtin.dynamic import to_any
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.library import json_paths
 from argosy.sql.functions.library.json_paths import MISSING, Path, TextStep, follow, sqlite_path, text_array
@@ -28,7 +28,7 @@ _POSTGRES_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean"
 _SQLITE_TYPES = {dict: "object", list: "array", str: "text", int: "integer", Decimal: "real", type(None): "null"}
 
 
-def canonical(value: Any) -> str:
+def canonical(value: Value) -> str:
     """Return a loaded value as JSONB."""
     return check_text_length(dump(value, canonical=True))
 
@@ -45,14 +45,14 @@ def part_at(kind: Type, text: str, path: Path, as_text: bool = False) -> str | N
     return dump(value, canonical=kind is JSONB)
 
 
-def _sql_value(text: str, path: Path) -> Any:
+def _sql_value(text: str, path: Path) -> Value:
     value = follow(load(text), path)
     if value is MISSING or value is None:
         return None
     return to_any(dump(value) if isinstance(value, dict | list) else value)
 
 
-def _extract(text: str, *paths: str) -> Any:
+def _extract(text: str, *paths: str) -> Value:
     if len(paths) == 1:
         return _sql_value(text, sqlite_path(paths[0]))
     document = load(text)
@@ -70,7 +70,7 @@ def _array_length(text: str, path: str = "$") -> int | None:
     return None if value is MISSING else len(value) if isinstance(value, list) else 0
 
 
-def _contains(outer: Any, inner: Any) -> bool:
+def _contains(outer: Value, inner: Value) -> bool:
     if isinstance(inner, dict):
         return isinstance(outer, dict) and all(key in outer and _contains(outer[key], inner[key]) for key in inner)
     if isinstance(inner, list):
@@ -84,7 +84,7 @@ def _document_contains(outer_text: str, inner_text: str) -> bool:
     return _contains(outer, [inner] if isinstance(outer, list) and not isinstance(inner, dict | list) else inner)
 
 
-def _has_keys(combine: Callable[[Any], bool], text: str, keys: Path) -> bool:
+def _has_keys(combine: Callable[[Iterable[bool]], bool], text: str, keys: Path) -> bool:
     value = load(text)
     return combine(key in (value if isinstance(value, dict | list) else [value]) for key in keys)
 
@@ -97,7 +97,7 @@ def concatenate(*texts: str) -> str:
     return canonical([part for each in (left, right) for part in (each if isinstance(each, list) else [each])])
 
 
-def _remove(document: Any, path: Path) -> Any:
+def _remove(document: Value, path: Path) -> Value:
     parent = follow(document, path[:-1])
     if path and json_paths.has_slot(parent, key := json_paths.slot(parent, path[-1])):
         del parent[key]
@@ -118,7 +118,7 @@ def _sqlite_remove(text: str, *paths: str) -> str | None:
     return None if "$" in paths else dump(document)
 
 
-def _sqlite_put(target: Any, path: Path, value: Any, insert: bool, replace: bool) -> Any:
+def _sqlite_put(target: Value, path: Path, value: Value, insert: bool, replace: bool) -> Value:
     """Return `target`, which may be MISSING, with `value` at `path`. Missing parents are created."""
     if not path:
         return value if (insert if target is MISSING else replace) else target
@@ -155,7 +155,7 @@ def _jsonb_set(text: str, keys: str, value: str, create: bool = True) -> str:
     return canonical(document)
 
 
-def _patch(target: Any, patch: Any) -> Any:
+def _patch(target: Value, patch: Value) -> Value:
     """Apply a merge patch (RFC 7396)."""
     if not isinstance(patch, dict):
         return patch
@@ -164,13 +164,13 @@ def _patch(target: Any, patch: Any) -> Any:
     return {key: value for key, value in merged.items() if patch.get(key, MISSING) is not None}
 
 
-def _strip_nulls(value: Any) -> Any:
+def _strip_nulls(value: Value) -> Value:
     if isinstance(value, dict):
         return {key: _strip_nulls(each) for key, each in value.items() if each is not None}
     return list(map(_strip_nulls, value)) if isinstance(value, list) else value
 
 
-def from_sql(value: Any) -> str:
+def from_sql(value: Value) -> str:
     """Return the JSON text of a SQL value that is not itself JSON. None becomes null."""
     if value is None:
         return json_text.NULL
@@ -210,7 +210,7 @@ def assemble(style: str, brackets: str, *parts: str) -> str:
 
 
 def _extractors(names: str, to_path: Callable[..., Path], as_text: bool, steps: str) -> Iterator[Function]:
-    def extract(kind: Type, text: str, *arguments: Any) -> str | None:
+    def extract(kind: Type, text: str, *arguments: Value) -> str | None:
         return part_at(kind, text, to_path(*arguments), as_text)
 
     for kind, name, result in ((JSON, "json", "json"), (JSONB, "jsonb", "jsonb"), (TEXT, "text", "json")):
@@ -221,7 +221,7 @@ def _text_steps(*keys: str) -> Path:
     return [TextStep(each) for each in keys]
 
 
-def _arrow_value(text: str, step: str | int) -> Any:
+def _arrow_value(text: str, step: str | int) -> Value:
     return _sql_value(text, json_paths.arrow_path(step))
 
 

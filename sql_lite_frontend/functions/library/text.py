@@ -5,11 +5,11 @@ import hashlib
 import re
 from collections.abc import Callable
 from decimal import Decimal
-from typing import Any
 
 from argosy.sql.base.datatypes.registry import CASTS, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import in_argosy, in_both
@@ -81,7 +81,7 @@ def _md5(data: bytes) -> str:
     return hashlib.md5(data, usedforsecurity=False).hexdigest()
 
 
-def quote(value: Any) -> str:
+def quote(value: Value) -> str:
     """Return a value, or None, as a SQL literal."""
     if value is None:
         return "NULL"
@@ -90,7 +90,7 @@ def quote(value: Any) -> str:
     return to_text(value) if isinstance(value, int | float | Decimal) else _quote_text(to_text(value))
 
 
-def any_type_name(value: tuple[int, Any] | None) -> str:
+def any_type_name(value: tuple[int, Value] | None) -> str:
     """Evaluate `typeof` for a value of type ANY."""
     return "null" if value is None else {int: "integer", float: "real", str: "text"}[type(value[1])]
 
@@ -112,7 +112,7 @@ def concat_ws(separator: str | None, *texts: str | None) -> str | None:
     return separator.join(parts)
 
 
-def printf(template: str | None, *values: Any) -> str | None:
+def printf(template: str | None, *values: Value) -> str | None:
     """Evaluate SQLite's `printf` or PostgreSQL's `format`, whose codes do not conflict. NULL is empty text or zero."""
     position = length = 0
 
@@ -142,7 +142,7 @@ _TEXT_CODES: dict[str, Callable[[str], str]] = {
 }
 
 
-def _format_field(field: re.Match[str], value: Any) -> str:
+def _format_field(field: re.Match[str], value: Value) -> str:
     flags, width, places, code = field.group("flags", "width", "places", "code")
     if code in _TEXT_CODES:
         text = "" if value is None else to_text(value)[: None if places is None else int(places or 0)]
@@ -153,6 +153,10 @@ def _format_field(field: re.Match[str], value: Any) -> str:
         raise SqlError("22023", f"unknown format code {field[0][:40]!r}", hint=hint)
     if not isinstance(value, int | float | Decimal):
         value = 0 if value is None else CASTS[Type.NUMERIC](to_text(value))
+    return _format_number(value, flags, width, places, code)
+
+
+def _format_number(value: int | float | Decimal, flags: str, width: str, places: str | None, code: str) -> str:
     sign = "+" if "+" in flags else " " * (" " in flags)
     padding = "<" * ("-" in flags) + sign + "#" * ("#" in flags) + "0" * ("0" in flags and "-" not in flags) + width
     grouping = "," * ("," in flags and code not in "xXo")

@@ -3,15 +3,15 @@
 from calendar import monthrange
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from fractions import Fraction
 from functools import partial
-from typing import Any
 
 from argosy.sql.base import interval, temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import DAY_MICROS, HOUR_MICROS, MINUTE_MICROS, MONTH_DAYS, Interval, truncating_divmod
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import micros_to_timestamp, normalize_numeric
 from argosy.sql.functions import date_time
 from argosy.sql.functions.registry import Function, in_argosy
@@ -19,10 +19,10 @@ from argosy.sql.functions.registry import Function, in_argosy
 YEAR_DAYS = Decimal("365.25")
 
 
-def in_range(function: Callable[..., Any]) -> Callable[..., Any]:
+def in_range(function: Callable[..., Value]) -> Callable[..., Value]:
     """Wrap a function so that a date or time that Python cannot represent raises 22003."""
 
-    def checked(*arguments: Any) -> Any:
+    def checked(*arguments: Value) -> Value:
         try:
             return function(*arguments)
         except OverflowError:
@@ -86,7 +86,7 @@ def _interval_part(name: str, value: Interval) -> Decimal:
     hours, rest = truncating_divmod(micros, HOUR_MICROS)
     minutes, rest = truncating_divmod(rest, MINUTE_MICROS)
     parts = {"year": years, "month": months, "day": days, "hour": hours, "minute": minutes}
-    fractions = {
+    fractions: dict[str, int | Decimal] = {
         "second": Decimal(rest).scaleb(-6),
         "millisecond": Decimal(rest).scaleb(-3),
         "microsecond": rest,
@@ -126,7 +126,7 @@ def _make_interval(*counts: float) -> Interval:
     return interval.add_intervals(*map(interval.from_units, map(Fraction, counts), units))
 
 
-def _zone(name: str) -> Any:
+def _zone(name: str) -> tzinfo:
     """Return the zone of AT TIME ZONE. PostgreSQL counts a bare offset there to the west, so one is refused."""
     if name.startswith(("+", "-")) and name.strip("+-0:"):
         hint = "use a name such as 'Asia/Tokyo', or an interval such as INTERVAL '+09:00'"

@@ -5,11 +5,11 @@ from decimal import ROUND_HALF_UP, Context, Decimal
 from fractions import Fraction
 from functools import reduce
 from math import ceil, floor
-from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval, add_intervals, scale
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.library.json_values import assemble
@@ -30,12 +30,12 @@ class ExactAverage(Count):
         super().__init__()
         self._sum = Decimal()
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
         self._sum = reduce(_EXACT.add, values, self._sum)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the average, or None if there were no values."""
         return divide_numeric(self._sum, Decimal(self.total)) if self.total else None
 
@@ -48,13 +48,13 @@ class ExactVariance(Count):
         self._population, self._stddev = population, stddev
         self._sum = self._squares = Decimal()
 
-    def update(self, values: list[Any]) -> None:
+    def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
         for each in values:
             self._sum, self._squares = _EXACT.add(self._sum, each), _EXACT.fma(each, each, self._squares)
 
-    def result(self) -> Any:
+    def result(self) -> Value:
         """Return the value of the aggregate, or None if there were too few values."""
         divisor = self.total * (self.total - (not self._population))
         if not divisor:
@@ -72,7 +72,7 @@ def interpolate_intervals(pairs: list[tuple[Interval, float]]) -> Interval:
     return add_intervals(low, scale(distance.parts, Fraction(position % 1)))
 
 
-def for_each_fraction(percentile: Callable[[list[Any]], Any], pairs: list[tuple[Any, Array]]) -> Array:
+def for_each_fraction(percentile: Callable[[list[Value]], Value], pairs: list[tuple[Value, Array]]) -> Array:
     """Return the percentiles of sorted pairs of a value and an array of fractions."""
     if len(pairs[0][1].items) > FRACTIONS_MAX:
         raise SqlError("54000", f"a percentile takes at most {FRACTIONS_MAX} fractions")

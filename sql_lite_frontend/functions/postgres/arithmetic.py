@@ -7,15 +7,15 @@ import operator
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 from math import inf, isfinite
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, to_single
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder
 
-Operator = Callable[[Any, Any], Any]
+Operator = Callable[[Value, Value], Value]
 SIGNIFICANT_DIGITS = 16  # the least that a quotient or an irrational result has
 
 

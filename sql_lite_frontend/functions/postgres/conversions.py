@@ -1,11 +1,11 @@
-"""PostgreSQL's casts between types, and the contexts in which each applies. Modifiers are applied afterwards."""
+"""The look-up of PostgreSQL's casts: those that types define, and those through text. Modifiers apply afterwards."""
 
 from collections.abc import Callable
 from functools import lru_cache, partial
 
 from argosy.sql.base.datatypes.builtin.text import STRINGS
 from argosy.sql.base.datatypes.definition import Conversion, Mode
-from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, text_decoder, text_encoder
+from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type
 from argosy.sql.base.datatypes.registry import REGISTERED_TYPES
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type, Typed
@@ -21,18 +21,19 @@ def _to_string(source: PgType, target: PgType) -> Conversion:
     fit = data_type(target.info).postgres_fit()
     if source.name in STRINGS:
         return Conversion(Mode.ASSIGNMENT if source.name == "name" and target.name != "text" else Mode.IMPLICIT, fit)
-    finish = fit or str
+    finish, kind = fit or str, data_type(source.info)
     if _depends_on_zone(source):
-        return Conversion(Mode.ASSIGNMENT, lambda zone, value: finish(text_encoder(source.info, zone)(value)), True)
-    write = text_encoder(source.info)
+        return Conversion(Mode.ASSIGNMENT, lambda zone, value: finish(kind.writer(zone)(value)), True)
+    write = kind.writer()
     return Conversion(Mode.ASSIGNMENT, write if fit is None else lambda value: finish(write(value)))
 
 
 def from_string(target: Typed) -> Conversion:
     """Return the cast that reads text."""
+    kind = data_type(target)
     if target.type in (Type.TIMESTAMPTZ, Type.TIMESTAMPTZ.array):
-        return Conversion(Mode.EXPLICIT, lambda zone, text: text_decoder(target, zone)(text), True)
-    return Conversion(Mode.EXPLICIT, text_decoder(target))
+        return Conversion(Mode.EXPLICIT, lambda zone, text: kind.reader(zone)(text), True)
+    return Conversion(Mode.EXPLICIT, kind.reader())
 
 
 def over_elements(function: Callable[..., Value]) -> Callable[..., Value]:

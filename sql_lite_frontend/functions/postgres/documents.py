@@ -1,10 +1,10 @@
 """PostgreSQL's operators and functions on json and jsonb."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import UTC, tzinfo
 from functools import partial
 from math import isfinite
-from typing import Any, cast
+from typing import cast
 
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, format_json
@@ -13,8 +13,9 @@ from argosy.sql.base.datatypes.pg_types import OID_TYPES, pg_type_of, text_encod
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import dump, load, quote
+from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats import dates
-from argosy.sql.base.types import JSON_TYPES, Type, TypeInfo
+from argosy.sql.base.types import JSON_TYPES, Type, Typed, TypeInfo
 from argosy.sql.functions.library import json_paths, json_values
 from argosy.sql.functions.library.json_paths import MISSING, TextStep
 from argosy.sql.functions.limits import check_length, check_text_length
@@ -22,7 +23,7 @@ from argosy.sql.functions.postgres.shared import shared
 from argosy.sql.functions.registry import Function, in_postgres
 
 
-def json_encoder(info: Any, zone: tzinfo = UTC) -> Callable[[Any], str]:
+def json_encoder(info: Typed, zone: tzinfo = UTC) -> Callable[[Value], str]:
     """Return the function that writes a non-NULL value of a type as JSON."""
     if info.type.element:
         element = TypeInfo(info.type.element, True, element_declared(info.declared))
@@ -41,7 +42,7 @@ def json_encoder(info: Any, zone: tzinfo = UTC) -> Callable[[Any], str]:
     return write if is_bare else lambda value: check_text_length(quote(write(value)))
 
 
-def _part(kind: Type, text: str, path: Sequence[Any], as_text: bool) -> str | None:
+def _part(kind: Type, text: str, path: Sequence[Value], as_text: bool) -> str | None:
     part = json_values.part_at(kind, text, path, as_text)
     if kind is Type.JSON and part is not None and ("\\" in text or part == "0"):  # json keeps escapes and -0.
         source = json_paths.source_text(text, path)
@@ -65,7 +66,7 @@ def _at_array(kind: Type, as_text: bool, text: str, keys: Array) -> str | None:
     return _at_path(kind, as_text, text, *keys.items)
 
 
-def _container(text: str, action: str) -> Any:
+def _container(text: str, action: str) -> Value:
     document = load(text)
     if not isinstance(document, dict | list):
         raise SqlError("22023", f"cannot {action} scalar")
@@ -78,7 +79,7 @@ def _path(keys: Array) -> Sequence[str | None]:
     return keys.items
 
 
-def _locate(document: Any, keys: Sequence[str | None]) -> tuple[Any, Any]:
+def _locate(document: Value, keys: Sequence[str | None]) -> tuple[Value, Value]:
     """Return the container that a path leads into and the slot in it, which is MISSING if the path leads nowhere."""
     parent, key = None, MISSING
     for position, step in enumerate(keys, 1):
@@ -123,7 +124,9 @@ def _delete_path(text: str, keys: Array) -> str:
     return json_values.canonical(document)
 
 
-def _set_lax(text: Any, keys: Any, value: Any, create: Any = True, treatment: Any = "use_json_null") -> str | None:
+def _set_lax(
+    text: Value, keys: Value, value: Value, create: Value = True, treatment: Value = "use_json_null"
+) -> str | None:
     if text is None or keys is None or create is None:
         return None
     if treatment is not None and (value is not None or treatment == "use_json_null"):
@@ -141,7 +144,7 @@ def assign_member(text: str | None, value: str | None, *steps: str | int | None)
         raise SqlError("22004", "jsonb subscript in assignment must not be null")
     path = [str(each) for each in steps]
     root = [load(text) if text is not None else [] if isinstance(steps[0], int) else {}]
-    parent, key = cast(Any, root), cast(Any, 0)
+    parent, key = cast(Value, root), cast(Value, 0)
     for position, step in enumerate(path, 1):
         if parent[key] is MISSING:
             parent[key] = [] if json_paths.slot([], TextStep(step)) is not MISSING else {}
@@ -151,7 +154,7 @@ def assign_member(text: str | None, value: str | None, *steps: str | int | None)
     return json_values.canonical(root[0])
 
 
-def _assigned_slot(container: Any, step: str, position: int) -> Any:
+def _assigned_slot(container: Value, step: str, position: int) -> Value:
     """Return the key or the index for a step, and add it with the value MISSING if it is new."""
     if isinstance(container, dict):
         container.setdefault(step, MISSING)
@@ -190,7 +193,7 @@ def _delete_index(text: str, index: int) -> str:
     return _delete_path(text, Array((str(index),)))
 
 
-def _has_keys(combine: Callable[[Any], bool], text: str, keys: Array) -> bool:
+def _has_keys(combine: Callable[[Iterable[bool]], bool], text: str, keys: Array) -> bool:
     value = load(text)
     members = value if isinstance(value, dict | list) else [value]
     return combine(each in members for each in keys.items if each is not None)
@@ -203,7 +206,7 @@ def _array_length(text: str) -> int:
     return len(document)
 
 
-def _pretty(value: Any, indent: str = "") -> str:
+def _pretty(value: Value, indent: str = "") -> str:
     if not isinstance(value, dict | list):
         return dump(value)
     inner = indent + "    "

@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterator
 from datetime import date, datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from functools import partial
-from typing import Any
 
 from argosy.sql.base import interval
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import DAY_MICROS, HOUR_MICROS, MINUTE_MICROS, SECOND_MICROS, Interval, truncating_divmod
+from argosy.sql.base.rows import Value
 from argosy.sql.base.temporal import time_to_micros, to_timestamp
 from argosy.sql.base.text_formats.dates import find_zone, from_local, out_of_range, to_local
 from argosy.sql.base.values import DECIMAL_CONTEXT, timestamp_to_micros
@@ -103,7 +103,7 @@ def _of_interval(word: str, value: Interval) -> Number:
     return fields[unit] if unit in fields else _clock_field(unit, micros, "interval")
 
 
-def _converted(convert: Callable[[Number], Any], read: Callable[..., Number], *arguments: Any) -> Any:
+def _converted(convert: Callable[[Number], Value], read: Callable[..., Number], *arguments: Value) -> Value:
     return convert(read(*arguments))
 
 

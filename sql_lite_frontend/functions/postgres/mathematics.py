@@ -7,11 +7,11 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Conte
 from fractions import Fraction
 from functools import partial
 from itertools import product
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions import environment as sources
 from argosy.sql.functions.postgres.arithmetic import (
@@ -94,17 +94,17 @@ def _irrational(compute: Callable[..., Decimal], weight: float, *values: Decimal
     return round_numeric(compute(*values), max(SIGNIFICANT_DIGITS - int(weight), *map(scale_of, values)))
 
 
-def _check_root(value: Any) -> None:
+def _check_root(value: Value) -> None:
     if value < 0:
         raise SqlError("2201F", "cannot take square root of a negative number")
 
 
-def _check_logarithm(value: Any) -> None:
+def _check_logarithm(value: Value) -> None:
     if value <= 0:
         raise SqlError("2201E", f"cannot take logarithm of {'a negative number' if value else 'zero'}")
 
 
-def _check_power(base: Any, exponent: Any) -> None:
+def _check_power(base: Value, exponent: Value) -> None:
     if base == 0 and exponent < 0:
         raise SqlError("2201F", "zero raised to a negative power is undefined")
     if base < 0 and math.isfinite(exponent) and exponent != int(exponent):
@@ -158,7 +158,7 @@ def _trim_scale(value: Decimal) -> Decimal:
     return normalize_numeric(value.normalize(DECIMAL_CONTEXT))
 
 
-def _width_bucket(value: Any, low: Any, high: Any, count: int) -> int:
+def _width_bucket(value: Value, low: Value, high: Value, count: int) -> int:
     if count <= 0 or low == high or value is NAN or not (math.isfinite(low) and math.isfinite(high)):
         raise SqlError("2201G", "width_bucket needs a count above zero, and bounds that are finite and differ")
     if math.isfinite(value):

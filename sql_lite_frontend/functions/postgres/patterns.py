@@ -40,14 +40,18 @@ def _invalid(reason: object) -> SqlError:
     return SqlError("2201B", f"invalid regular expression: {str(reason)[:100]}")
 
 
+def _check_token(token: str, repeats_a_repetition: bool) -> None:
+    if token == "(?" or repeats_a_repetition:
+        raise _invalid("quantifier operand invalid")
+    if token[0] == "\\" and token[1:].isalpha() and token[1:].isascii() and token[1] not in _KNOWN_ESCAPES:
+        raise _invalid("invalid escape \\ sequence")
+
+
 def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> str:
     parts, sizes, last, repeated = [], [0], 0, False
     for match in TOKEN.finditer(pattern):
         token, is_repeat = match[0], bool(match[1]) or match[0] in "*+"
-        if token == "(?" or (is_repeat and repeated):
-            raise _invalid("quantifier operand invalid")
-        if token[0] == "\\" and token[1:].isalpha() and token[1:].isascii() and token[1] not in _KNOWN_ESCAPES:
-            raise _invalid("invalid escape \\ sequence")
+        _check_token(token, is_repeat and repeated)
         if token[0] == "(":
             sizes.append(0)
         elif token == ")" and len(sizes) > 1:

@@ -5,10 +5,10 @@ import re
 import unicodedata
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.text import read_bytea
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
 from argosy.sql.functions import scalar
@@ -21,14 +21,14 @@ _UNPRINTABLE_BYTE = re.compile(rb"[\\\x00\x80-\xff]")
 _CODECS = {"UTF8": "utf-8", "UNICODE": "utf-8", "SQLASCII": "utf-8", "LATIN1": "latin-1", "WIN1252": "cp1252"}
 
 
-def _substring(text: Any, start: int, length: int | None = None) -> Any:
+def _substring(text: Value, start: int, length: int | None = None) -> Value:
     """Return a substring. Positions before the first one count towards `length`."""
     if length is not None and length < 0:
         raise SqlError("22011", "negative substring length not allowed")
     return text[max(start - 1, 0) : None if length is None else max(start - 1 + length, 0)]
 
 
-def _overlay(text: Any, part: Any, start: int, length: int | None = None) -> Any:
+def _overlay(text: Value, part: Value, start: int, length: int | None = None) -> Value:
     head = _substring(text, 1, start - 1)
     return check_text_length(head + part + _substring(text, start + (len(part) if length is None else length)))
 
@@ -99,7 +99,7 @@ def _to_escaped(data: bytes) -> str:
     return check_text_length(escaped.decode())
 
 
-def _recode(convert: Callable[[Any, str], Any], value: Any, encoding: str) -> Any:
+def _recode(convert: Callable[[Value, str], Value], value: Value, encoding: str) -> Value:
     codec = _CODECS.get(re.sub("[-_]", "", encoding.upper()))
     if codec is None:
         raise SqlError("22023", f'encoding "{encoding[:40]}" is not supported', hint="use UTF8, LATIN1 or WIN1252")
@@ -133,13 +133,13 @@ def _set_bit(data: bytes, index: int, bit: int) -> bytes:
 _chr = restated("54000", shared("chr", "int4"))
 
 
-def _character(code: int) -> Any:
+def _character(code: int) -> Value:
     if code < 0:
         raise SqlError("22023", "character number must be positive")
     return _chr(code)
 
 
-def _normalize(text: str, form: Any = "NFC") -> str:
+def _normalize(text: str, form: Value = "NFC") -> str:
     if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
         raise SqlError("22023", f"invalid normalization form: {form[:40]}")
     return check_text_length(unicodedata.normalize(form.upper(), text))

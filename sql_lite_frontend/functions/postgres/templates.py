@@ -1,6 +1,7 @@
 """PostgreSQL's templates for numbers, in the C locale: `to_char` and `to_number`."""
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from decimal import ROUND_HALF_UP, Context, Decimal
 from functools import lru_cache, partial
@@ -87,20 +88,24 @@ def _anchored_signs(form: _Template, is_negative: bool, blank: str) -> tuple[str
     return "" if {"MI", "SG"} & form.codes else "-" if is_negative else blank, ""
 
 
+def _without_last_point(
+    cells: list[str], parts: Sequence[tuple[str, str]]
+) -> tuple[list[str], Sequence[tuple[str, str]]]:
+    """Leave out a decimal point that has no digit pattern after it."""
+    if cells[-1:] == ["."] and cells[0] not in (".", "#"):
+        return cells[:-1], [each for each in parts if each[0] != "."]
+    return cells, parts
+
+
 def _format_fixed(form: _Template, value: Decimal, has_signed_zero: bool) -> str:
     if value.is_finite():
         value = _WIDE.quantize(_WIDE.scaleb(value, form.shift), Decimal(1).scaleb(-len(form.fraction)))
     is_negative, blank = value.is_signed() and (has_signed_zero or bool(value)), "" if "FM" in form.codes else " "
-    cells, parts = _cells(form, value), form.parts
-    if cells[-1:] == ["."] and cells[0] not in (".", "#"):  # A point without a digit pattern after it is left out.
-        cells, parts = cells[:-1], tuple(each for each in parts if each[0] != ".")
+    cells, parts = _without_last_point(_cells(form, value), form.parts)
     shown = [position for position, each in enumerate(cells) if each]
-    fixed = {
-        "MI": "-" if is_negative else blank,
-        "PL": blank if is_negative else "+",
-        "SG": "+-"[is_negative],
-        "L": " ",
-    }
+    minus, plus = ("-", blank) if is_negative else (blank, "+")
+    fixed = {"MI": minus, "PL": plus, "SG": "+-"[is_negative], "L": " "}
+    has_ordinal = value.is_finite() and not (is_negative or "." in form.codes or "#" in cells)
     before, after = _anchored_signs(form, is_negative, blank)
     text, position = "", 0
     for code, spelling in parts:
@@ -109,7 +114,7 @@ def _format_fixed(form: _Template, value: Decimal, has_signed_zero: bool) -> str
             position += 1
         elif code == ",":
             text += "," if position and cells[position - 1] not in ("", ".") else blank
-        elif code == "TH" and value.is_finite() and not (is_negative or "." in form.codes or "#" in cells):
+        elif code == "TH" and has_ordinal:
             suffix = ordinal_suffix(int(value))
             text += suffix if spelling.islower() else suffix.upper()
         else:
@@ -157,6 +162,21 @@ def _format_scientific(form: _Template, value: Decimal) -> str:
     return f"{mantissa: f}e{exponent:+03}"
 
 
+def _read_digit(form: _Template, rest: str, digits: str) -> tuple[str, str, bool]:
+    """Read the text for one digit pattern. Returns the rest, the digits so far, and whether it had a minus sign."""
+    rest, has_minus = rest.removeprefix(" "), False
+    signs = ("-", "+", "<") if "PR" in form.codes else ("-", "+")
+    if not digits.strip(".") and rest.startswith(signs):
+        has_minus, rest = rest[0] != "+", rest[1:]
+    char = rest[:1]
+    is_full = "." in digits and len(digits.partition(".")[2]) == len(form.fraction)
+    is_digit = char.isascii() and char.isdigit() and not is_full
+    if is_digit or (char == "." and "." in form.codes and "." not in digits):
+        digits += char
+    has_minus |= bool(digits) and bool(form.codes & {"S", "MI", "PL", "SG"}) and "-" in rest[:2]
+    return rest[1:], digits, has_minus
+
+
 def _to_number(text: str, template: str) -> Decimal | None:
     """Read a number. Each part of the template consumes at most one character, besides a sign or a space before it."""
     form, rest, digits, is_negative = _parse(template), text, "", False
@@ -166,14 +186,8 @@ def _to_number(text: str, template: str) -> Decimal | None:
         raise SqlError("0A000", "RN, EEEE and V are not supported for reading a number")
     for code, spelling in form.parts:
         if code in ("0", "9", "."):
-            rest = rest.removeprefix(" ")
-            if not digits.strip(".") and rest[:1] in ("-", "+", "<" * ("PR" in form.codes) or "-"):
-                is_negative, rest = is_negative or rest[0] != "+", rest[1:]
-            is_full = "." in digits and len(digits.partition(".")[2]) == len(form.fraction)
-            if (rest[:1].isascii() and rest[:1].isdigit() and not is_full) or (rest[:1] == "." and "." in form.codes):
-                digits += rest[0] * (rest[0] != "." or "." not in digits)
-            is_negative |= bool(digits) and bool(form.codes & {"S", "MI", "PL", "SG"}) and "-" in rest[:2]
-            rest = rest[1:]
+            rest, digits, has_minus = _read_digit(form, rest, digits)
+            is_negative |= has_minus
         elif code in (",", "MI", "PL", "SG", "L", "TH"):
             is_negative |= code in ("MI", "SG") and rest[:1] == "-"
             skips = rest[:1] == "," if code == "," else rest[:1] not in "0123456789.," + "+-" * (code == "L")

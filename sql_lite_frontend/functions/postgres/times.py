@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import partial
 from operator import mul, truediv
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import MONTH_DAYS, SECOND_MICROS, Interval
+from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats.dates import find_zone, from_local, out_of_range, read_interval, to_local
 from argosy.sql.functions.library import templates, times
 from argosy.sql.functions.library.time_input import read_time
@@ -50,7 +50,7 @@ _PATTERNS = templates.Patterns(
 _write_template = _PATTERNS.format
 
 
-def _add_in(zone: tzinfo, value: datetime, amount: Interval) -> Any:
+def _add_in(zone: tzinfo, value: datetime, amount: Interval) -> Value:
     """Add months and days on the local calendar, and then the rest as elapsed time."""
     if zone is UTC:
         return _add(value, amount)
@@ -60,11 +60,11 @@ def _add_in(zone: tzinfo, value: datetime, amount: Interval) -> Any:
     return _add(value, Interval(0, 0, micros))
 
 
-def _add_to_date(day: Any, amount: Interval) -> Any:
+def _add_to_date(day: Value, amount: Interval) -> Value:
     return _add(datetime(day.year, day.month, day.day), amount)
 
 
-def _finite(function: Callable[..., Any], *arguments: Any) -> Any:
+def _finite(function: Callable[..., Value], *arguments: Value) -> Value:
     """Call a function that makes a date, a time or an interval, none of which can be infinite."""
     if not all(math.isfinite(each) for each in arguments if isinstance(each, float)):
         raise out_of_range("date or time")
@@ -92,7 +92,7 @@ def _fixed_zone(offset: Interval) -> tzinfo:
     return timezone(timedelta(seconds=int(offset.parts[2] / SECOND_MICROS)))
 
 
-def _bin(stride: Interval, value: datetime, origin: datetime) -> Any:
+def _bin(stride: Interval, value: datetime, origin: datetime) -> Value:
     if stride.parts[0]:
         raise SqlError("0A000", "timestamps cannot be binned into intervals containing months or years")
     if stride <= timedelta():
@@ -103,7 +103,7 @@ def _bin(stride: Interval, value: datetime, origin: datetime) -> Any:
         raise out_of_range() from None
 
 
-def _overlaps(*ends: Any) -> bool | None:
+def _overlaps(*ends: Value) -> bool | None:
     """Evaluate OVERLAPS. A NULL end is unknown, so the other end of that period is taken as its start."""
     periods = [sorted(each for each in pair if each is not None) for pair in (ends[:2], ends[2:])]
     if not all(periods):
@@ -114,7 +114,7 @@ def _overlaps(*ends: Any) -> bool | None:
     return first[0] == second[0] if len(first) == len(second) == 2 else None
 
 
-def _to_char(zone: tzinfo, value: datetime, template: str) -> Any:
+def _to_char(zone: tzinfo, value: datetime, template: str) -> Value:
     to_local(zone, value)  # This checks the range.
     return _write_template(value.astimezone(zone), template)
 
@@ -124,7 +124,7 @@ def _to_timestamp(zone: tzinfo, text: str, template: str) -> datetime:
     return from_local(value.tzinfo or zone, value.replace(tzinfo=None))
 
 
-def _make_timestamptz(zone: tzinfo, *fields: Any) -> datetime:
+def _make_timestamptz(zone: tzinfo, *fields: Value) -> datetime:
     if len(fields) > 6:  # An offset counts to the east here.
         name = fields[6]
         zone = find_zone({"+": "-", "-": "+"}.get(name[:1], name[:1]) + name[1:])
@@ -157,11 +157,11 @@ def _families() -> Iterator[Function]:
         yield in_postgres(name, fields, result, partial(_finite, shared(name, fields)))
 
 
-def _commuted(add: Callable[..., Any], *arguments: Any) -> Any:
+def _commuted(add: Callable[..., Value], *arguments: Value) -> Value:
     return add(*arguments[:-2], arguments[-1], arguments[-2])
 
 
-def _negated(add: Callable[..., Any], *arguments: Any) -> Any:
+def _negated(add: Callable[..., Value], *arguments: Value) -> Value:
     return add(*arguments[:-1], times.negate(arguments[-1]))
 
 

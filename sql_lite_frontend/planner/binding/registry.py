@@ -1,8 +1,8 @@
 """The registry of a dialect's functions and operators.
 
 An entry is a `Function` if signatures describe its types (sql_lite_frontend/functions/registry.py), and otherwise a
-`Form`. Aggregates, window functions and session functions are `Planned`. Binding, `pg_proc`, the shell's list of
-functions and its completion all read the registry.
+`Form`. Aggregates, window functions and session functions are each a `SpecialFunction`. Binding, `pg_proc`, the
+shell's list of functions and its completion all read the registry.
 """
 
 from collections.abc import Callable, Sequence
@@ -45,7 +45,7 @@ class Registry:
 
     def __init__(self, dialect: Dialect, entries: Sequence[Function | Form]) -> None:
         self.overloads = overloads_by_name(dialect, (each for each in entries if isinstance(each, Function)))
-        self.planned = by_name((*aggregate.FUNCTIONS, *windows.FUNCTIONS, *session.FUNCTIONS), dialect)
+        self.special = by_name((*aggregate.FUNCTIONS, *windows.FUNCTIONS, *session.FUNCTIONS), dialect)
         self.forms: dict[str, list[Form]] = {}
         for entry in (each for each in entries if isinstance(each, Form)):
             for name in entry.names:
@@ -68,10 +68,10 @@ class Registry:
     def is_volatile(self, name: str) -> bool:
         """Return whether a call with this name can have an effect, or a new result each time."""
         return any(each.volatile for each in self._entries(name)) or (
-            name in self.planned and self.planned[name].volatile
+            name in self.special and self.special[name].volatile
         )
 
     def public_names(self) -> list[str]:
         """Return the sorted names of the functions that users call."""
         names = (name for name in {*self.overloads, *self.forms} if not any(e.internal for e in self._entries(name)))
-        return sorted({*self.planned, *filter(str.isidentifier, names)})
+        return sorted({*self.special, *filter(str.isidentifier, names)})

@@ -38,7 +38,7 @@ class Routine(NamedTuple):
 def builtin_routines() -> Iterator[Routine]:
     """Yield the overloads of all functions and operators."""
     registry = rules_of(Dialect.POSTGRES).functions
-    for name, entry in registry.planned.items():
+    for name, entry in registry.special.items():
         prokind = "a" if isinstance(entry, Aggregate) else "w" if isinstance(entry, WindowFunction) else "f"
         volatility = "v" if entry.volatile else "s" if prokind == "f" else "i"
         for types, result in entry.signatures[Dialect.POSTGRES]:

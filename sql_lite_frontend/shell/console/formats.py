@@ -11,7 +11,6 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from io import StringIO
-from typing import Any
 
 from rich.console import Console
 from rich.table import Table
@@ -19,6 +18,7 @@ from rich.text import Text
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.datatypes.registry import to_text
+from argosy.sql.base.rows import Rows, Value
 
 TABLE_ROWS = 500  # The rows per table. A longer result is printed as several tables.
 CELL_CHARS_MAX = 1_000  # The table format cuts longer values. The other formats do not.
@@ -30,7 +30,6 @@ NEEDS_QUOTES = re.compile(r'[",;|\t\r\n]|^\s|\s$|^$|^\\\.$')
 # An underscore inside a word is not emphasis, and a dollar sign starts a formula only if another one follows.
 MARKDOWN_MARKUP = re.compile(r"[\\`*\[\]|~]|(?<![^\W_])_|_(?![^\W_])|\$(?=[^$]*\$)")
 
-Rows = list[tuple[Any, ...]]
 Formatter = Callable[[Sequence[str], Iterator[Rows], bool], Iterator[str]]
 
 
@@ -39,7 +38,7 @@ def format_row_count(count: int) -> str:
     return f"{count:,} row{'' if count == 1 else 's'}"
 
 
-def format_value(value: Any) -> str:
+def format_value(value: Value) -> str:
     """Format a value for display. None becomes the word NULL."""
     if value is None:
         return NULL
@@ -74,7 +73,7 @@ def _render_table(columns: Sequence[str], rows: Rows, terminal: bool) -> str:
     return captured.get()
 
 
-def _cell(value: Any) -> Text:
+def _cell(value: Value) -> Text:
     if value is None:
         return Text(NULL, style="dim italic")
     text = format_value(value)
@@ -127,7 +126,7 @@ def format_csv(columns: Sequence[str], batches: Iterator[Rows], terminal: bool, 
         yield "".join(_csv_line(delimiter.join(map(_csv_field, row)), terminal) for row in batch)
 
 
-def _csv_field(value: Any) -> str:
+def _csv_field(value: Value) -> str:
     if value is None:
         return ""
     text = value if type(value) is str else format_value(value)
@@ -147,7 +146,7 @@ def format_json_lines(columns: Sequence[str], batches: Iterator[Rows], terminal:
         yield "".join(["{" + ", ".join(row) + "}\n" for row in rows])
 
 
-def _json_value(value: Any) -> Any:
+def _json_value(value: Value) -> Value:
     if isinstance(value, bytes):
         return base64.b64encode(value).decode("ascii")
     return value if value is None or isinstance(value, int | float | str) else to_text(value)

@@ -6,9 +6,9 @@ interrupted or cut short cannot be loaded unnoticed.
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
 
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.rows import Row
 from argosy.sql.session.result import translate_errors
 from argosy.sql.session.session import Session
 from argosy.sql.shell.console.arguments import find_table, parse_name_list
@@ -89,7 +89,7 @@ def _paragraph(statements: Sequence[str]) -> str:
     return "\n" * bool(statements) + "".join(f"{each};\n" for each in statements)
 
 
-def _rows(context: TransferContext, table: Table, on_rows: Callable[[int], None]) -> Iterator[tuple[Any, ...]]:
+def _rows(context: TransferContext, table: Table, on_rows: Callable[[int], None]) -> Iterator[Row]:
     names = ", ".join(quote_identifier(each.name) for each in dumped_columns(table))
     result = context.run(context.session.execute(f"SELECT {names} FROM {quote_identifier(table.name)}"))
     for rows in context.batches(result):

@@ -19,6 +19,8 @@ from argosy.sql.statements.sql_text import format_literal
 from argosy.sql.statements.types.uses import uses_type
 from argosy.sql.storage.catalog import Check, ForeignKey, Table, View
 from argosy.sql.storage.counters import Counters, sequence_counter
+from argosy.sql.storage.descriptors import Column
+from argosy.sql.storage.descriptors import Sequence as SequenceDescriptor
 
 
 class Outline(NamedTuple):
@@ -55,19 +57,23 @@ def outline_dump(
     ):
         _add_table(outline, table, catalog, names)
     for sequence in sequences:
-        position, name = (
-            (yield from counters.position(sequence_counter(sequence))),
-            format_literal(quote_unless_plain(sequence.name)),
-        )
-        if sequence.name in implicit:
-            table, column = implicit[sequence.name]
-            table_name = format_literal(quote_unless_plain(table.name))
-            name = f"pg_get_serial_sequence({table_name}, {format_literal(column.name)})"
-        if position.used or position.value != sequence.start:
-            outline.last.append(f"SELECT setval({name}, {position.value}, {format_literal(position.used)})")
+        outline.last.extend((yield from _set_position(sequence, implicit.get(sequence.name), counters)))
     for view in catalog.in_dependency_order(names):
         outline.last.extend(require_loadable(definitions.view_statements(view), f"view {view.name}"))
     return outline
+
+
+def _set_position(
+    sequence: SequenceDescriptor, owner: tuple[Table, Column] | None, counters: Counters
+) -> Coro[list[str]]:
+    """Return the statement, if one is needed, that moves a sequence to where it is. `owner` is its serial column."""
+    position = yield from counters.position(sequence_counter(sequence))
+    if not position.used and position.value == sequence.start:
+        return []
+    name = format_literal(quote_unless_plain(sequence.name if owner is None else owner[0].name))
+    if owner is not None:
+        name = f"pg_get_serial_sequence({name}, {format_literal(owner[1].name)})"
+    return [f"SELECT setval({name}, {position.value}, {format_literal(position.used)})"]
 
 
 def _add_table(outline: Outline, stored: Table, catalog: Catalog, names: Sequence[str]) -> None:

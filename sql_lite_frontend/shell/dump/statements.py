@@ -5,12 +5,12 @@ A dump has no BEGIN, because its tables may be larger than a transaction. It is 
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.datatypes.registry import SQL_TYPES, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import STATEMENT_BYTES_MAX
+from argosy.sql.base.rows import Value
 from argosy.sql.parser.parser import parse, strip_comments
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.splitter import DUMP_START, Statement, is_complete, read_lines, split_statements
@@ -86,7 +86,7 @@ def staging_table_name(taken: Container[str]) -> str:
     return name
 
 
-def insert_statements(table: Table, rows: Iterable[Sequence[Any]], staging_table: str) -> Iterator[str]:
+def insert_statements(table: Table, rows: Iterable[Sequence[Value]], staging_table: str) -> Iterator[str]:
     """Yield the statements that insert the rows, with one row per line."""
     head = f"{_insert_into(table)} VALUES\n"
     rows_max = min(INSERT_ROWS_MAX, INSERT_VALUES_MAX // len(table.columns))
@@ -107,7 +107,7 @@ def insert_statements(table: Table, rows: Iterable[Sequence[Any]], staging_table
         yield head + ",\n".join(lines)
 
 
-def _insert_long_row(table: Table, row: Sequence[Any], staging: str) -> Iterator[str]:
+def _insert_long_row(table: Table, row: Sequence[Value], staging: str) -> Iterator[str]:
     """Yield the statements that insert a row whose literals do not fit one statement.
 
     The long values are assembled in a staging table, because a part of a value could violate the table's CHECK

@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.rows import Rows
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.session.result import translate_errors
 from argosy.sql.shell.console.arguments import find_table
 from argosy.sql.shell.console.errors import ShellError
-from argosy.sql.shell.console.formats import Rows
 from argosy.sql.shell.psql_copy.syntax import Copy
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.storage.catalog import Column, Table, all_tables

@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
+
+from argosy.sql.base.rows import Value
 
 # Markers for quoted CSV fields that would be NULL without their quotes. Decoding never produces these surrogates.
 EMPTY_TEXT = "\ud800"
@@ -20,7 +21,7 @@ class RowBatch:
     """
 
     lines: Sequence[int] = ()
-    columns: Sequence[Sequence[Any]] = ()
+    columns: Sequence[Sequence[Value]] = ()
     rejected: list[tuple[int, str]] = field(default_factory=list)
     empty_lines: list[int] = field(default_factory=list)
     bytes_read: int = 0

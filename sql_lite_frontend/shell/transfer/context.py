@@ -6,9 +6,9 @@ from typing import Any
 
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Rows
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
-from argosy.sql.shell.console.formats import Rows
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.storage.catalog import Table
 

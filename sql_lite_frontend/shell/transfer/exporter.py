@@ -16,18 +16,12 @@ from typing import TextIO
 from argosy.node.base.files import sync_file
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.rows import Rows
 from argosy.sql.parser import ast
 from argosy.sql.session.result import Result
 from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_name, split_word
 from argosy.sql.shell.console.errors import ShellError
-from argosy.sql.shell.console.formats import (
-    Formatter,
-    Rows,
-    format_csv,
-    format_json_lines,
-    format_markdown,
-    format_row_count,
-)
+from argosy.sql.shell.console.formats import Formatter, format_csv, format_json_lines, format_markdown, format_row_count
 from argosy.sql.shell.console.progress import progress_bar
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.shell.transfer.formula_guard import FormulaGuard

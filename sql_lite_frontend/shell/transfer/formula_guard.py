@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Sequence
-from typing import Any
+
+from argosy.sql.base.rows import Row, Value
 
 # Some spreadsheets trim a cell before they look at its first character.
 FORMULA_START = re.compile(r"[\t\r]|\s*[=+\-@]")
@@ -16,7 +17,7 @@ class FormulaGuard:
         self.enabled = enabled
         self.count = 0
 
-    def check_row(self, row: Sequence[Any]) -> tuple[Any, ...]:
+    def check_row(self, row: Sequence[Value]) -> Row:
         """Return the row or header to write. Only text is affected, so a negative number stays a number."""
         return tuple([self._guard(each) if type(each) is str and FORMULA_START.match(each) else each for each in row])
 

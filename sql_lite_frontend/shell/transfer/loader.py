@@ -13,11 +13,12 @@ from pathlib import Path
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.rows import Rows
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import ProgressBar
 from argosy.sql.shell.transfer.batch import MISSING, RowBatch
-from argosy.sql.shell.transfer.columns.converter import ColumnConverter, Rows, convert_batch
+from argosy.sql.shell.transfer.columns.converter import ColumnConverter, convert_batch
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import format_key, is_key_too_long

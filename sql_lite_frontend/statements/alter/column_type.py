@@ -1,13 +1,13 @@
 """ALTER COLUMN ... TYPE. A type that holds every old value as it is needs no rewrite."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.builtin.integers import sequence_type
 from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import SetType
@@ -76,7 +76,7 @@ def _keeps_values(action: SetType) -> bool:
     return using is None or (isinstance(using, ast.Column) and using.name == action.column.name)
 
 
-def _converted(value: Any, old: Column, new: Column, location: int) -> Any:
+def _converted(value: ast.Expression, old: Column, new: Column, location: int) -> ast.Expression:
     """Return the AST of `value` in the new type. The column's own limits are left to the assignment."""
     if old.type is new.type:
         return value
@@ -105,7 +105,7 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
         ) from None
 
 
-def _in_session_zone(context: SchemaContext, old: Column, new: Column) -> Any:
+def _in_session_zone(context: SchemaContext, old: Column, new: Column) -> Value:
     """Return a constant default in the new type if its conversion depends on the time zone, and otherwise None."""
     from argosy.sql.functions.postgres.conversions import find_conversion
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.builder import compile_plan, prepare
@@ -18,7 +17,7 @@ TARGET = ast.TableName("", "")  # No table has an empty name.
 
 
 def rewrite_table(
-    context: SchemaContext, old: Table, new: Table, values: Mapping[str, Any] | None = None
+    context: SchemaContext, old: Table, new: Table, values: Mapping[str, ast.Expression] | None = None
 ) -> Coro[Table]:
     """Replace `old` with `new`, copy the rows and build all indexes. Raises the errors of an INSERT.
 

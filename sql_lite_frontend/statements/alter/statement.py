@@ -1,6 +1,6 @@
 """The execution of an ALTER statement, one action after the other."""
 
-from typing import Any
+from collections.abc import Sequence
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
@@ -23,17 +23,19 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
     )
     if statement.kind == "index" or (takes_any_relation and not kind and (yield from _table_of_index(context, target))):
         yield from _alter_index(context, statement)
-        return
-    if takes_any_relation and kind == "sequence":
+    elif takes_any_relation and kind == "sequence":
         for action in actions:
             assert isinstance(action, changes.Rename), "every action renames the relation"
             yield from change_sequence(target.name, (("name", action.name.name),), context.state, context.rng)
-        return
-    if not kind and statement.if_exists:
+    elif not kind and statement.if_exists:
         context.state.session.notify(f'relation "{target.name}" does not exist, skipping')
-        return
-    if not kind or (statement.kind == "view" and kind != "view"):
+    elif not kind or (statement.kind == "view" and kind != "view"):
         raise (yield from context.missing(statement.kind, target, UNKNOWN_TABLE_HINT))
+    else:
+        yield from _alter_relation(context, target, actions)
+
+
+def _alter_relation(context: SchemaContext, target: ast.TableName, actions: Sequence[changes.Action]) -> Coro[None]:
     for action in actions:
         view = yield from context.schema.view(context.transaction, target.name)
         if view is not None and isinstance(action, changes.Rename) and action.kind != "constraint":
@@ -42,7 +44,7 @@ def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
             yield from _apply(context, (yield from context.table(target)), action)
 
 
-def _renames_relation(action: Any) -> bool:
+def _renames_relation(action: changes.Action) -> bool:
     return isinstance(action, changes.Rename) and action.member is None
 
 
@@ -63,7 +65,7 @@ def _alter_index(context: SchemaContext, statement: changes.Alter) -> Coro[None]
             yield from renaming.rename_constraint(context, table, ast.Column("", target.name), action.name)
 
 
-def _apply(context: SchemaContext, table: Table, action: Any) -> Coro[object]:
+def _apply(context: SchemaContext, table: Table, action: changes.Action) -> Coro[object]:
     match action:
         case changes.Add():
             return _add(context, table, action)
@@ -87,8 +89,8 @@ def _apply(context: SchemaContext, table: Table, action: Any) -> Coro[object]:
             return columns.set_identity(context, table, action)
         case changes.SetType():
             return set_type(context, table, action)
-        case changes.Rename(_, None, name):
-            return renaming.rename_table(context, table, name)
+    if action.member is None:
+        return renaming.rename_table(context, table, action.name)
     rename = renaming.rename_column if action.kind == "column" else renaming.rename_constraint
     return rename(context, table, action.member, action.name)
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
@@ -55,7 +54,9 @@ def build_column(table: Table, definition: ast.ColumnDef, state: TransactionStat
     return (yield from with_sequence(table, column, definition.generation, options, state, rng, location))
 
 
-def with_default(column: Column, default: Any, text: str, state: TransactionState, location: int) -> Coro[Column]:
+def with_default(
+    column: Column, default: ast.Expression, text: str, state: TransactionState, location: int
+) -> Coro[Column]:
     """Return the column with a default, given as an AST and as text. A constant one is stored as its value."""
     if sequence := nextval_sequence(default):
         yield from require_sequence(sequence, Schema(caching=False), state.transaction)
@@ -72,7 +73,7 @@ def with_default(column: Column, default: Any, text: str, state: TransactionStat
     return replace(column, default=b"", default_text=text, default_source="")
 
 
-def _bind_default(column: Column, default: Any, text: str, location: int) -> tuple[Expression, bool]:
+def _bind_default(column: Column, default: ast.Expression, text: str, location: int) -> tuple[Expression, bool]:
     """Return the value of a default, by the rules of the dialect of its text, and whether it is constant."""
     context = PlanContext({}, (), {}, plan_query)
     binder = ClauseBinder(context, Scope()).binder

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
@@ -12,7 +11,7 @@ from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, suffix_columns
-from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Column, Index, Table, View
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Column, Commentable, Index, Table, View
 
 _SEQUENCE_OPTIONS = ("start", "increment", "minimum", "maximum", "cycle", "cache")
 
@@ -88,6 +87,6 @@ def _moved(index: Index, positions: Mapping[int, int], table: Table) -> Index:
     return replace(copy, columns=columns, suffix_columns=suffix, inputs=inputs, included=included)
 
 
-def _commented(parts: tuple[Any, ...], originals: tuple[Any, ...]) -> tuple[Any, ...]:
+def _commented(parts: tuple[Commentable, ...], originals: tuple[Commentable, ...]) -> tuple[Commentable, ...]:
     comments = {each.name: each.comment for each in originals}
     return tuple(replace(each, comment=comments.get(each.name, each.comment)) for each in parts)

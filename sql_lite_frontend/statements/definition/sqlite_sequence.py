@@ -4,10 +4,10 @@ No such table exists. Each statement restarts the sequences of the tables that i
 """
 
 from collections.abc import Callable
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.executor.transaction_state import TransactionState
@@ -25,7 +25,7 @@ Write = ast.Insert | ast.Update | ast.Delete
 
 
 def write_sqlite_sequence(
-    statement: Write, make_binder: Callable[..., Binder], params: tuple[Any, ...], state: TransactionState, rng: Rng
+    statement: Write, make_binder: Callable[..., Binder], params: tuple[Value, ...], state: TransactionState, rng: Rng
 ) -> Coro[int]:
     """Execute the statement and return its row count. `make_binder` takes a scope and a hook. Raises 0A000."""
     scope = Scope()
@@ -42,11 +42,11 @@ def write_sqlite_sequence(
 
 
 def _new_positions(
-    statement: Write, names: list[str], binder: Binder, params: tuple[Any, ...]
-) -> list[tuple[Any, Any]]:
+    statement: Write, names: list[str], binder: Binder, params: tuple[Value, ...]
+) -> list[tuple[Value, Value]]:
     """Return the names of the tables that the statement writes, each with its last used key."""
 
-    def evaluate(node: Any, kind: Type) -> Any:
+    def evaluate(node: ast.Expression, kind: Type) -> Value:
         value = assignment_cast(binder.bind(node), kind, ast.SQLITE_SEQUENCE, node.location)
         if referenced_fields(value):
             raise _unsupported()
@@ -68,7 +68,7 @@ def _new_positions(
     return [(name, evaluate(assignments[0][1], Type.INTEGER) if assignments else 0) for (name,) in rows]
 
 
-def _refuse_subquery(node: Any) -> None:
+def _refuse_subquery(node: object) -> None:
     if isinstance(node, ast.Subquery | ast.Default):
         raise _unsupported()
 

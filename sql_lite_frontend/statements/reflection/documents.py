@@ -1,7 +1,6 @@
 """The JSON documents of SHOW CATALOG. Drivers depend on their keys, so keys may be added but never changed."""
 
 import json
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.integers import SEQUENCE_TYPES
 from argosy.sql.statements.reflection.definitions import default_text
@@ -9,7 +8,7 @@ from argosy.sql.statements.reflection.objects import Catalog
 from argosy.sql.statements.sql_text import format_type
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Column, ForeignKey, Index, Sequence, Table, View
 
-Document = dict[str, Any]
+Document = dict[str, object]
 
 
 def catalog_row(name: str, catalog: Catalog) -> tuple[str, str, str]:

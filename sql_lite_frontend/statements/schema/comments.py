@@ -1,7 +1,6 @@
 """COMMENT ON, which stores a text in a descriptor."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -14,6 +13,7 @@ from argosy.sql.planner.binding.coercion import assignment_cast
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_writes import put_sequence, put_view
+from argosy.sql.storage.descriptors import Column, Commentable
 
 COMMENT_BYTES_MAX = 8_192
 
@@ -61,11 +61,11 @@ def _on_table(table: Table, kind: str, member: ast.Column | None, text: str) -> 
     )
 
 
-def _on_column(columns: tuple[Any, ...], column: ast.Column, text: str) -> tuple[Any, ...]:
+def _on_column(columns: tuple[Column, ...], column: ast.Column, text: str) -> tuple[Column, ...]:
     if not any(each.name == column.name and not each.hidden for each in columns):
         raise SqlError("42703", f"column {column.name} does not exist", column.location)
     return _commented(columns, column.name, text)
 
 
-def _commented(items: tuple[Any, ...], name: str, text: str) -> tuple[Any, ...]:
+def _commented(items: tuple[Commentable, ...], name: str, text: str) -> tuple[Commentable, ...]:
     return tuple(replace(each, comment=text) if each.name == name else each for each in items)

@@ -6,12 +6,12 @@ is respelled before it runs. IF EXISTS always means the exact name.
 """
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.lexical import find_spelling
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.statement import Statement
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.views import find_nodes, rewrite
 from argosy.sql.statements.definition.foreign_keys import with_parent_spelling
@@ -22,27 +22,27 @@ from argosy.sql.storage.key_encoding import REFERENCES_PREFIX, prefix_end, refer
 from argosy.txn.client.transaction import KvTransaction
 
 
-def with_stored_names(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[Any]:
+def with_stored_names(statement: Statement, schema: Schema, transaction: KvTransaction) -> Coro[Statement]:
     """Return a query or a write with the exact names of its tables and views. Their aliases stay as written."""
     names: dict[str, str] = {}
     for each in find_nodes(statement, ast.TableName):
         if rules_of(each.dialect).ignores_case:
             names[each.name] = yield from schema.spelling(transaction, each.name)
 
-    def respell(node: Any) -> ast.TableName | None:
+    def respell(node: object) -> ast.TableName | None:
         return replace(node, name=names.get(node.name, node.name)) if isinstance(node, ast.TableName) else None
 
     return rewrite(statement, respell) if any(old != new for old, new in names.items()) else statement
 
 
-def respelled_text(context: SchemaContext, statement: Any, text: str) -> Coro[str]:
+def respelled_text(context: SchemaContext, statement: Statement, text: str) -> Coro[str]:
     """Return the text of a schema change with the exact names of the tables and the columns that it uses."""
     edits: dict[int, str] = {}
     name, names = "", list[str]()
     for each in _existing_relations(statement):
         if (name := (yield from context.schema.spelling(context.transaction, each.name))) != each.name:
             edits[each.location] = name
-    uses: list[Any] = [statement] if isinstance(statement, changes.CreateIndex) else []
+    uses: list[object] = [statement] if isinstance(statement, changes.CreateIndex) else []
     for new in find_nodes(statement, ast.CreateTable):
         names += [column.name for column in new.columns]
         uses += (new.primary_key, new.indexes, new.checks, *(key.columns for key in new.foreign_keys))
@@ -55,7 +55,7 @@ def respelled_text(context: SchemaContext, statement: Any, text: str) -> Coro[st
     return replace_names(text, edits) if edits else text
 
 
-def _existing_relations(statement: Any) -> list[ast.TableName]:
+def _existing_relations(statement: Statement) -> list[ast.TableName]:
     """Return the names in a schema change that must belong to a table or a view."""
     match statement:
         case changes.CreateView() | changes.CreateTableAs():

@@ -7,7 +7,6 @@ change to that table. If the two plans differ, the view's text is repaired.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
@@ -31,7 +30,7 @@ from argosy.sql.storage.catalog import Column, Table, View, all_views
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
 from argosy.sql.storage.key_encoding import view_key
 
-Meaning = list[Any]  # a plan without its names, in which each column of a table is identified by its id
+Meaning = list[object]  # a plan without its names, in which each column of a table is identified by its id
 Meanings = list[tuple[View, Meaning]]
 
 
@@ -63,7 +62,7 @@ def create_view(context: SchemaContext, statement: changes.CreateView) -> Coro[N
         yield from require_valid_views(context, name, f"replace view {name}", cascade=False)
 
 
-def _is_placeholder(query: Any) -> bool:
+def _is_placeholder(query: ast.Query) -> bool:
     """Return whether a query selects only NULLs, like the one that pg_dump replaces once the primary keys exist.
 
     Its types are those that PostgreSQL would compute, which can differ from Argosy's.
@@ -203,7 +202,7 @@ def bind_query(
     )
     planned = plan_query(planning, query, None)
     parts: Meaning = []
-    identities: dict[Field, Any] = {}
+    identities: dict[Field, object] = {}
     _flatten((planned.root, *planning.init_plans), parts, identities)
     return planned, [
         identities.setdefault(each, position) if isinstance(each, Field) else each
@@ -211,7 +210,7 @@ def bind_query(
     ]
 
 
-def _flatten(node: Any, parts: Meaning, identities: dict[Field, Any]) -> None:
+def _flatten(node: object, parts: Meaning, identities: dict[Field, object]) -> None:
     """Append the parts of a plan, except for names, and record the identity of each field that a scan produces."""
     if isinstance(node, plan.Scan):
         identities.update(

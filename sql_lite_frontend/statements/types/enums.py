@@ -1,7 +1,6 @@
 """CREATE, ALTER and DROP TYPE for enum types. Only RENAME VALUE has to touch rows, because they hold the labels."""
 
 from dataclasses import replace
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import elementwise
@@ -139,7 +138,7 @@ def _relabel_rows(context: SchemaContext, old: Table, new: Table, enum: EnumType
 def _relabeled(column: Column, action: RenameLabel) -> ast.Cast:
     """Return the AST of a column's new value."""
 
-    def call(name: str, *arguments: Any) -> ast.Call:
+    def call(name: str, *arguments: ast.Expression) -> ast.Call:
         return ast.Call(name, arguments, -1, dialect=Dialect.POSTGRES)
 
     text = ast.Cast(ast.Column("", column.name), column.type, dialect=Dialect.POSTGRES)

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.enums import EnumType, enum_of
 from argosy.sql.base.errors import SqlError
@@ -12,7 +11,7 @@ from argosy.sql.planner.stored.enums import references_in
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.views import find_nodes, parse_view_query
 from argosy.sql.statements.schema.source_text import rename_at
-from argosy.sql.storage.catalog import Column, Table, View
+from argosy.sql.storage.descriptors import Column, Index, Table, View
 
 
 def has_type(column: Column, enum: EnumType) -> bool:
@@ -27,7 +26,7 @@ def uses_type(owner: Table | View, enum: EnumType) -> bool:
     )
 
 
-def _locations(text: str, parse: Callable[[str], Any], name: str) -> list[int]:
+def _locations(text: str, parse: Callable[[str], object], name: str) -> list[int]:
     """Return the places where a stored text names a type. Only PostgreSQL's dialect can."""
     return [each.location for each in references_in(parse(text)) if each.name == name] if postgres_source(text) else []
 
@@ -56,7 +55,7 @@ def mentions_label(owner: Table | View, label: str) -> bool:
     return any(each == label or ("{" in each and (label in each or "\\" in each)) for each in texts)
 
 
-def _renamed(text: str, parse: Callable[[str], Any], old: EnumType, new: EnumType) -> str:
+def _renamed(text: str, parse: Callable[[str], object], old: EnumType, new: EnumType) -> str:
     locations = _locations(text, parse, old.name) if old.name != new.name else []
     return rename_at(text, locations, new.name) if locations else text
 
@@ -73,17 +72,16 @@ def updated_view(view: View, old: EnumType, new: EnumType) -> View:
 def updated_table(table: Table, old: EnumType, new: EnumType) -> Table:
     """Return a table with the new definition of a type."""
 
-    def edit(part: Any, *fields: str) -> Any:
-        return replace(
-            part, **{each: _renamed(getattr(part, each), parse_stored_expression, old, new) for each in fields}
-        )
+    def edit(text: str) -> str:
+        return _renamed(text, parse_stored_expression, old, new)
 
-    return replace(
-        table,
-        columns=tuple(edit(each, "default_text", "generated") for each in _columns(table, new)),
-        checks=tuple(edit(each, "text") for each in table.checks),
-        indexes=tuple(
-            replace(edit(each, "predicate"), expressions=tuple(edit(key, "text") for key in each.expressions))
-            for each in table.indexes
-        ),
+    def edit_index(index: Index) -> Index:
+        expressions = tuple(replace(each, text=edit(each.text)) for each in index.expressions)
+        return replace(index, predicate=edit(index.predicate), expressions=expressions)
+
+    columns = (
+        replace(each, default_text=edit(each.default_text), generated=edit(each.generated))
+        for each in _columns(table, new)
     )
+    checks = tuple(replace(each, text=edit(each.text)) for each in table.checks)
+    return replace(table, columns=tuple(columns), checks=checks, indexes=tuple(map(edit_index, table.indexes)))

@@ -2,13 +2,14 @@
 
 from collections.abc import Callable, Collection
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, system_relations
 from argosy.sql.base.system.signatures import VISIBILITY_KINDS
+from argosy.sql.planner.system.listing import Routine
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.lookup import to_alias, type_name
@@ -79,7 +80,7 @@ def _index(context: SystemContext, oid: int, column: int = 0, pretty: bool = Fal
     return dict(enumerate(definitions.index_keys(index, _style(context, pretty)), 1)).get(column, "")
 
 
-def _view(context: SystemContext, name_or_oid: str | int, _: Any = None) -> str | None:
+def _view(context: SystemContext, name_or_oid: str | int, _: Value = None) -> str | None:
     view = find_relation(context, name_or_oid, "v")
     return None if view is None else definitions.view_definition(view, context.qualifies_names)
 
@@ -98,11 +99,11 @@ def _serial_sequence(context: SystemContext, table: str, column: str) -> str | N
     return f"{PUBLIC}.{quote_name(sequence)}" if sequence else None
 
 
-def _function(describe: Callable[[Any], str]) -> Callable[[SystemContext, int], str | None]:
+def _function(describe: Callable[[Routine], str]) -> Callable[[SystemContext, int], str | None]:
     return lambda _, oid: describe(builtins.functions()[oid]) if oid in builtins.functions() else None
 
 
-def _function_definition(routine: Any) -> str:
+def _function_definition(routine: Routine) -> str:
     head = f"CREATE OR REPLACE FUNCTION {PG_CATALOG}.{quote_name(routine.name)}({builtins.argument_list(routine)})"
     body = f"AS $function${routine.name}$function$"
     return f"{head}\n RETURNS {type_names.format_type(routine.result)}\n LANGUAGE internal\n{body}\n"
@@ -124,7 +125,7 @@ def _builtin_visibility(oids: Callable[[], Collection[int]]) -> Callable[[System
     return lambda _, oid: True if oid in oids() else None
 
 
-def _relation_property(compute: Callable[[Relation], Any], context: SystemContext, oid: int, *_: Any) -> Any:
+def _relation_property(compute: Callable[[Relation], Value], context: SystemContext, oid: int, *_: Value) -> Value:
     relation = context.objects.relations.get(oid)
     return None if relation is None else compute(relation)
 
@@ -150,7 +151,7 @@ def _index_column_property(context: SystemContext, oid: int, column: int, name: 
     return (properties | constant).get(name.lower())
 
 
-def _pure(function: Callable[..., Any]) -> Callable[..., Any]:
+def _pure(function: Callable[..., Value]) -> Callable[..., Value]:
     return lambda _, *arguments: function(*arguments)
 
 
@@ -161,7 +162,7 @@ _OF_MISSING_OBJECTS = (
     "pg_relation_filepath", "pg_stat_get_numscans", *(f"pg_{each}_is_visible" for each in VISIBILITY_KINDS),
 )  # fmt: skip
 
-FUNCTIONS: dict[str, Callable[..., Any]] = {
+FUNCTIONS: dict[str, Callable[..., Value]] = {
     **dict.fromkeys(_OF_MISSING_OBJECTS, lambda *_: None),
     "format_type": lambda context, oid, modifier: type_name(context, oid, modifier) or type_names.format_type(oid),
     "oidvectortypes": lambda _, oids: ", ".join(map(type_names.format_type, oids.items)),

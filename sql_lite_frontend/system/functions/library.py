@@ -1,10 +1,10 @@
 """The table of all system functions."""
 
 from collections.abc import Callable
-from typing import Any
 
+from argosy.sql.base.rows import Value
 from argosy.sql.system.functions import definitions, lookup, privileges, session
 
-FUNCTIONS: dict[str, Callable[..., Any]] = (
+FUNCTIONS: dict[str, Callable[..., Value]] = (
     lookup.FUNCTIONS | definitions.FUNCTIONS | privileges.FUNCTIONS | session.FUNCTIONS
 )

@@ -3,10 +3,11 @@
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid, named_oid
 from argosy.sql.base.system.names import parse_name, quote_name, split_types
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
@@ -144,7 +145,7 @@ def _type_modifier(_: SystemContext, text: str) -> int | None:
     return None if found is None else found[1]
 
 
-FUNCTIONS: dict[str, Callable[..., Any]] = {
+FUNCTIONS: dict[str, Callable[..., Value]] = {
     **{name: partial(to_alias, name) for name in ALIAS_TYPES},
     **{f"to_{name}": partial(_try_alias, kind) for name, kind in ALIAS_TYPES.items()},
     "to_regtypemod": _type_modifier,

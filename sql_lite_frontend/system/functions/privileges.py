@@ -3,10 +3,10 @@
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import Role
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.relations import PUBLIC
@@ -84,13 +84,13 @@ def _is_writable(context: SystemContext, kind: str, target: str | int) -> bool |
     return (kind != "schema" or oid == NAMESPACES[PUBLIC]) if oid in oids_by_name.values() else None
 
 
-def _has_privilege(kind: str, context: SystemContext, *arguments: Any) -> bool | None:
+def _has_privilege(kind: str, context: SystemContext, *arguments: Value) -> bool | None:
     user, (target, privileges) = arguments[0] if len(arguments) == 3 else OWNER_OID, arguments[-2:]
     role, is_writable = _role(context, user), _is_writable(context, kind, target)
     return None if is_writable is None else _holds_any(role, kind, privileges, is_writable)
 
 
-def _has_column_privilege(context: SystemContext, *arguments: Any) -> bool | None:
+def _has_column_privilege(context: SystemContext, *arguments: Value) -> bool | None:
     user, table, column, privileges = (OWNER_OID, *arguments)[-4:]
     relation = find_relation(context, table)
     if relation is None:
@@ -100,7 +100,7 @@ def _has_column_privilege(context: SystemContext, *arguments: Any) -> bool | Non
     return _has_privilege("any_column", context, user, table, privileges) if exists else None
 
 
-def _has_role(context: SystemContext, *arguments: Any) -> bool:
+def _has_role(context: SystemContext, *arguments: Value) -> bool:
     user, other, _ = (OWNER_OID, *arguments)[-3:]
     role = _role(context, user)
     return _role(context, other) is role or role.is_admin
@@ -131,7 +131,7 @@ def _row_security_active(context: SystemContext, table: str | int) -> bool:
     return False
 
 
-FUNCTIONS: dict[str, Callable[..., Any]] = {
+FUNCTIONS: dict[str, Callable[..., Value]] = {
     **{f"has_{kind}_privilege": partial(_has_privilege, kind) for kind in _PRIVILEGES},
     "has_column_privilege": _has_column_privilege,
     "acldefault": _default_acl,

@@ -5,11 +5,11 @@ from collections.abc import Callable
 from datetime import datetime
 from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
-from typing import Any
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import SERVER_VERSION
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.base.temporal import to_timestamptz
@@ -110,11 +110,11 @@ def _address(position: int, context: SystemContext) -> str | int | None:
     return None if context.backend.addresses is None else context.backend.addresses[position]
 
 
-def _constant(value: Any) -> Callable[..., Any]:
+def _constant(value: Value) -> Callable[..., Value]:
     return lambda *_: value
 
 
-FUNCTIONS: dict[str, Callable[..., Any]] = {
+FUNCTIONS: dict[str, Callable[..., Value]] = {
     **dict.fromkeys(
         ("current_user", "current_role", "session_user", "user", "getpgusername"), lambda context: context.backend.user
     ),

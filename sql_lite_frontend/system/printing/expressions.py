@@ -6,12 +6,12 @@ PostgreSQL prints an expression after resolving its types, so literals get a typ
 
 from collections.abc import Callable, Sequence
 from datetime import UTC
-from typing import Any
 
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.relations import PUBLIC, find_system_relation
 from argosy.sql.base.types import Type, TypeInfo
@@ -52,7 +52,7 @@ class UnprintableError(Exception):
     """The signal that an expression has a part for which there is no rule."""
 
 
-def constant_text(value: Any, type_oid: int, modifier: int = -1, style: Style = PLAIN) -> str:
+def constant_text(value: Value, type_oid: int, modifier: int = -1, style: Style = PLAIN) -> str:
     """Return a typed constant. It needs no cast if its spelling alone gives it this type."""
     name = format_type(type_oid, modifier)
     if value is None:
@@ -70,7 +70,7 @@ def relation_literal(schema: str, name: str, qualified: bool) -> str:
     return f"{quote_text((schema and f'{schema}.') + quote_name(name))}::regclass"
 
 
-def number_oid(value: Any) -> int:
+def number_oid(value: Value) -> int:
     """Return the type that PostgreSQL gives to a number's literal."""
     return NUMERIC if not isinstance(value, int) else INT4 if -(1 << 31) <= value < 1 << 31 else INT8
 
@@ -83,12 +83,12 @@ class ExpressionPrinter:
         self._source = source
         self._style, self._pretty = style, style.pretty
 
-    def print(self, node: Any, target_oid: int = TEXT) -> Fragment:
+    def print(self, node: ast.Expression, target_oid: int = TEXT) -> Fragment:
         """Print a whole expression. An untyped literal gets the type `target_oid`."""
         fragment = self._node(node)
         return fragment if fragment.literal is None else self._coerce(fragment, target_oid)
 
-    def _node(self, node: Any) -> Fragment:
+    def _node(self, node: ast.Expression) -> Fragment:
         match node:
             case ast.Constant(None):
                 return Fragment("NULL", ATOM, 0)
@@ -111,7 +111,7 @@ class ExpressionPrinter:
                 return (form or (ExpressionPrinter._operator if is_operator else ExpressionPrinter._call))(self, node)
         raise UnprintableError
 
-    def _type_of(self, node: Any) -> int:
+    def _type_of(self, node: ast.Expression) -> int:
         try:
             bound = self._binder.bind(node)
         except SqlError:

@@ -4,10 +4,11 @@ The plain form has parentheses around every operator. The pretty form has them o
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from argosy.sql.base.datatypes.definition import Writer
 from argosy.sql.base.datatypes.pg_types import text_encoder
+from argosy.sql.base.types import TypeInfo
 
 # The kinds of fragments besides operators, whose kind is their symbol.
 ATOM, CALL, TEST, QUANTIFIED, AND, OR, NOT = "atom", "call", "test", "quantified", "AND", "OR", "NOT"
@@ -22,7 +23,7 @@ class Style(NamedTuple):
 
     pretty: bool = False
     qualified: bool = False
-    encoder: Callable[[Any], Writer] = text_encoder
+    encoder: Callable[[TypeInfo], Writer] = text_encoder
     portable: bool = False
 
 

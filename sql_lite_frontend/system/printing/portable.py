@@ -5,7 +5,6 @@ A function that has no rule here keeps its name.
 
 import re
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.functions.library.sqlite_dates import EPOCH_JULIAN_DAY, NEUTRAL_MODIFIERS, SUBSECOND_MODIFIERS
@@ -58,14 +57,14 @@ _AMOUNT = re.compile(r"[+-]?[0-9.]+ +(second|minute|hour|day|month|year)s?|[+-]?
 class PortablePrinter(ExpressionPrinter):
     """A printer that also writes the conversions which Argosy's dialect makes without a cast."""
 
-    def print(self, node: Any, target_oid: int = TEXT) -> Fragment:
+    def print(self, node: ast.Expression, target_oid: int = TEXT) -> Fragment:
         """Print a whole expression. The text of `strftime` can stand for a number or a time."""
         fragment = super().print(node, target_oid)
         if target_oid == TEXT and fragment.text in ("CURRENT_TIMESTAMP", "now()"):
             return Fragment(f"date_trunc('second', {_NOW})", CALL, MOMENTS[0])
         return self._coerce(fragment, target_oid) if fragment.type_oid == TEXT or target_oid == BOOL else fragment
 
-    def _node(self, node: Any) -> Fragment:
+    def _node(self, node: ast.Expression) -> Fragment:
         if not isinstance(node, ast.Call):
             return super()._node(node)
         if (template := _CALLS.get((node.name, len(node.arguments)))) is not None:
@@ -86,7 +85,7 @@ class PortablePrinter(ExpressionPrinter):
             return [self._coerce(each, BOOL) for each in values], BOOL
         return super()._unify(values)
 
-    def _moment(self, arguments: tuple[Any, ...]) -> str:
+    def _moment(self, arguments: tuple[ast.Expression, ...]) -> str:
         """Return the timestamp in UTC for a time value and its modifiers."""
         value = self._node(arguments[0]) if arguments else None
         modifiers = [self._literal(each).strip().lower() for each in arguments[1:]]
@@ -108,7 +107,7 @@ class PortablePrinter(ExpressionPrinter):
                 raise UnprintableError
         return text
 
-    def _literal(self, node: Any) -> str:
+    def _literal(self, node: ast.Expression) -> str:
         if (text := self._node(node).literal) is None:
             raise UnprintableError
         return text

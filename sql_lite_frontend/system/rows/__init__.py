@@ -1,6 +1,6 @@
 """The rows of the system tables.
 
-    registry      the registry of row sources
+    registry      the entry of a row source
     tables        the rows of a table as tuples, and their cache
     relations     pg_class, pg_attribute, pg_constraint and the other tables that describe the user's objects
     grouped_keys  the primary keys on which a view depends

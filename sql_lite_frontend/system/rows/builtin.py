@@ -11,7 +11,7 @@ from argosy.sql.planner.system.listing import builtin_casts
 from argosy.sql.system import builtins
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
-from argosy.sql.system.rows.registry import Row, rows_of
+from argosy.sql.system.rows.registry import Row, RowSource
 from argosy.sql.system.type_names import OIDS
 
 NAMESPACE = NAMESPACES[PG_CATALOG]
@@ -22,7 +22,6 @@ def _function(name: str) -> NamedOid:
     return named_oid(builtins.oids_by_name()[name][0], name)
 
 
-@rows_of("pg_type")
 def _types(context: SystemContext) -> Iterator[Row]:
     yield from _builtin_types()
     for each in context.objects.types.values():
@@ -53,7 +52,6 @@ def _type_row(kind: PgType) -> Row:
     )  # fmt: skip
 
 
-@rows_of("pg_proc")
 def _functions(_: SystemContext) -> Iterator[Row]:
     for oid, each in builtins.functions().items():
         yield dict(
@@ -64,7 +62,6 @@ def _functions(_: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_operator")
 def _operators(_: SystemContext) -> Iterator[Row]:
     for oid, each in builtins.operators().items():
         left, right = (0, *each.arguments)[-2:]
@@ -74,20 +71,17 @@ def _operators(_: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_cast")
 def _casts(_: SystemContext) -> Iterator[Row]:
     for oid, (source, target, context) in enumerate(builtin_casts(), FIRST_CAST_OID):
         yield dict(oid=oid, castsource=source, casttarget=target, castcontext=context, castmethod="i")
 
 
-@rows_of("pg_am")
 def _access_methods(_: SystemContext) -> Iterator[Row]:
     yield dict(oid=builtins.HEAP_OID, amname="heap", amhandler=_function("heap_tableam_handler"), amtype="t")
     yield dict(oid=builtins.BTREE_OID, amname="btree", amhandler=_function("bthandler"), amtype="i")
     yield from (dict(oid=oid, amname=name, amtype="i") for name, oid in builtins.INDEX_METHODS.items() if name)
 
 
-@rows_of("pg_opclass")
 def _operator_classes(_: SystemContext) -> Iterator[Row]:
     for name, (oid, family) in builtins.OPERATOR_CLASSES.items():
         yield dict(
@@ -101,7 +95,6 @@ def _operator_classes(_: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_opfamily")
 def _operator_families(_: SystemContext) -> Iterator[Row]:
     names = {family: name.removeprefix("any") for name, (_, family) in builtins.OPERATOR_CLASSES.items()}
     names |= {2095: "text_pattern", 2097: "bpchar_pattern"}
@@ -111,7 +104,6 @@ def _operator_families(_: SystemContext) -> Iterator[Row]:
         )
 
 
-@rows_of("pg_collation")
 def _collations(_: SystemContext) -> Iterator[Row]:
     for name, oid in builtins.COLLATIONS.items():
         provider = {"default": "d", "ucs_basic": "b"}.get(name, "c")
@@ -123,13 +115,25 @@ def _collations(_: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_language")
 def _languages(_: SystemContext) -> Iterator[Row]:
     for name, oid in builtins.LANGUAGES.items():
         yield dict(oid=oid, lanname=name, lanowner=OWNER_OID, lanpltrusted=name == "sql")
 
 
-@rows_of("pg_tablespace")
 def _tablespaces(_: SystemContext) -> Iterator[Row]:
     for name, oid in builtins.TABLESPACES.items():
         yield dict(oid=oid, spcname=name, spcowner=OWNER_OID)
+
+
+ROW_SOURCES = (
+    RowSource("pg_type", _types),
+    RowSource("pg_proc", _functions),
+    RowSource("pg_operator", _operators),
+    RowSource("pg_cast", _casts),
+    RowSource("pg_am", _access_methods),
+    RowSource("pg_opclass", _operator_classes),
+    RowSource("pg_opfamily", _operator_families),
+    RowSource("pg_collation", _collations),
+    RowSource("pg_language", _languages),
+    RowSource("pg_tablespace", _tablespaces),
+)

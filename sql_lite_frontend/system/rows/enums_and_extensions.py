@@ -6,23 +6,20 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PG_CATALOG
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, OWNER_OID
-from argosy.sql.system.rows.registry import Row, rows_of
+from argosy.sql.system.rows.registry import Row, RowSource
 
 
-@rows_of("pg_enum")
 def _labels(context: SystemContext) -> Iterator[Row]:
     for oid, (type_oid, position, label) in context.objects.labels.items():
         yield dict(oid=oid, enumtypid=type_oid, enumsortorder=float(position), enumlabel=label)
 
 
-@rows_of("pg_extension")
 def _extensions(context: SystemContext) -> Iterator[Row]:
     for name in context.objects.extensions:
         oid, version, _ = EXTENSIONS[name]
         yield dict(oid=oid, extname=name, extowner=OWNER_OID, extnamespace=NAMESPACES[PG_CATALOG], extversion=version)
 
 
-@rows_of("pg_available_extensions pg_available_extension_versions")
 def _available_extensions(context: SystemContext) -> Iterator[Row]:
     for name, (_, version, description) in EXTENSIONS.items():
         installed = name in context.objects.extensions
@@ -30,3 +27,10 @@ def _available_extensions(context: SystemContext) -> Iterator[Row]:
             name=name, default_version=version, installed_version=version if installed else None, comment=description,
             version=version, installed=installed, superuser=False, trusted=True, relocatable=False, schema=PG_CATALOG,
         )  # fmt: skip
+
+
+ROW_SOURCES = (
+    RowSource("pg_enum", _labels),
+    RowSource("pg_extension", _extensions),
+    RowSource("pg_available_extensions pg_available_extension_versions", _available_extensions),
+)

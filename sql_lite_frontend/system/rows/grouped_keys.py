@@ -5,7 +5,6 @@ A key that is reported needlessly only postpones the view too.
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.functions.aggregate import AGGREGATES
@@ -27,7 +26,7 @@ def grouped_keys(view: Relation, objects: CatalogObjects) -> Iterator[Constraint
                 yield from (each for each in table.constraints if each.kind == "p" and grouped >= set(each.columns))
 
 
-def _group_key(select: ast.Select, key: Any) -> Any:
+def _group_key(select: ast.Select, key: ast.Expression) -> ast.Expression:
     """Return the output that an item of GROUP BY gives by its position or alias, or else the item."""
     for number, output in enumerate(select.outputs, 1):
         if isinstance(key, ast.Constant) and key.value == number:
@@ -37,10 +36,10 @@ def _group_key(select: ast.Select, key: Any) -> Any:
     return key
 
 
-def _outside_aggregates(node: Any) -> list[Any]:
-    found: list[Any] = []
+def _outside_aggregates(node: object) -> list[ast.Expression]:
+    found: list[ast.Expression] = []
 
-    def visit(each: Any) -> Any:
+    def visit(each: object) -> object:
         if isinstance(each, ast.Column | ast.Star):
             found.append(each)
         return each if isinstance(each, ast.Call) and each.name in (*AGGREGATES, "array_agg") else None
@@ -49,7 +48,7 @@ def _outside_aggregates(node: Any) -> list[Any]:
     return found
 
 
-def _columns(nodes: list[Any], table: Relation, alias: str) -> set[int]:
+def _columns(nodes: list[ast.Expression], table: Relation, alias: str) -> set[int]:
     """Return the numbers of the table's columns that are among the nodes."""
     own = [each for each in nodes if isinstance(each, ast.Column | ast.Star) and each.table in ("", alias)]
     names = {each.name if isinstance(each, ast.Column) else None for each in own}

@@ -1,14 +1,15 @@
-"""The registry of the functions that compute the rows of system tables."""
+"""The entry that describes the function that computes the rows of system tables."""
 
 from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from argosy.sql.base.rows import Value
 from argosy.sql.system.context import SystemContext
 
 # A row by column name. A column that it leaves out is NULL, or else zero, false or empty if it cannot be NULL. Names
 # that the table does not have are ignored, so that similar tables can share a source.
-Row = Mapping[str, Any]
+Row = Mapping[str, Value]
 Compute = Callable[[SystemContext], Iterable[Row]]
 
 
@@ -21,20 +22,8 @@ class Lifetime(Enum):
 
 
 class RowSource(NamedTuple):
-    """The function that computes a table's rows, and their lifetime."""
+    """The function that computes the rows of the tables in `names`. A module lists its entries in `ROW_SOURCES`."""
 
+    names: str  # separated by spaces
     compute: Compute
-    lifetime: Lifetime
-
-
-ROW_SOURCES: dict[str, RowSource] = {}
-
-
-def rows_of(names: str, lifetime: Lifetime = Lifetime.CATALOG) -> Callable[[Compute], Compute]:
-    """Return a decorator that registers the row source of the tables in `names`, which are separated by spaces."""
-
-    def register(compute: Compute) -> Compute:
-        ROW_SOURCES.update(dict.fromkeys(names.split(), RowSource(compute, lifetime)))
-        return compute
-
-    return register
+    lifetime: Lifetime = Lifetime.CATALOG

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 from itertools import zip_longest
-from typing import Any
 
 from argosy.sql.base.arrays import Array, vector
 from argosy.sql.base.datatypes.builtin.integers import INTEGER
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_sequence
@@ -24,7 +24,7 @@ from argosy.sql.system.objects import (
 )
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows.grouped_keys import grouped_keys
-from argosy.sql.system.rows.registry import Row, rows_of
+from argosy.sql.system.rows.registry import Row, RowSource
 from argosy.sql.system.type_names import find_type
 
 PG_CLASS, PG_CONSTRAINT, PG_ATTRDEF, PG_NAMESPACE, PG_REWRITE, PG_TYPE, PG_EXTENSION = (
@@ -51,14 +51,12 @@ def constraint_columns(constraint: Constraint) -> tuple[int, ...]:
     return used_columns(constraint.table, constraint.source.text) if constraint.kind == "c" else constraint.columns
 
 
-@rows_of("pg_namespace")
 def _namespaces(_: SystemContext) -> Iterator[Row]:
     for name, oid in NAMESPACES.items():
         owner, acl = (SCHEMA_OWNER_OID, PUBLIC_ACL) if name == PUBLIC else (OWNER_OID, None)
         yield dict(oid=oid, nspname=name, nspowner=owner, nspacl=acl)
 
 
-@rows_of("pg_class")
 def _classes(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.relations.values():
         yield dict(
@@ -73,7 +71,6 @@ def _classes(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_attribute")
 def _attributes(context: SystemContext) -> Iterator[Row]:
     with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
     for relation in context.objects.relations.values():
@@ -91,13 +88,11 @@ def _attributes(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-@rows_of("pg_attrdef")
 def _defaults(context: SystemContext) -> Iterator[Row]:
     for oid, (table, attribute) in context.objects.defaults.items():
         yield dict(oid=oid, adrelid=table.oid, adnum=attribute.number, adbin=node_tree("DEFAULT", oid))
 
 
-@rows_of("pg_index")
 def _indexes(context: SystemContext) -> Iterator[Row]:
     for table in context.objects.tables:
         for each in table.indexes:
@@ -120,11 +115,10 @@ def _indexes(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-@rows_of("pg_constraint")
 def _constraints(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.constraints.values():
         source, columns = each.source, constraint_columns(each)
-        row: dict[str, Any] = dict(
+        row: dict[str, Value] = dict(
             oid=each.oid, conname=each.name, connamespace=NAMESPACES[PUBLIC], contype=each.kind,
             convalidated=each.kind in "pu" or source.validated, conrelid=each.table.oid,
             conindid=each.index.oid if each.index else 0, confupdtype=" ", confdeltype=" ", confmatchtype=" ",
@@ -142,7 +136,6 @@ def _constraints(context: SystemContext) -> Iterator[Row]:
         yield row
 
 
-@rows_of("pg_sequence")
 def _sequences(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.sequences:
         source = each.source
@@ -152,7 +145,6 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_rewrite")
 def _rules(context: SystemContext) -> Iterator[Row]:
     for oid, view in context.objects.rules.items():
         yield dict(
@@ -161,7 +153,6 @@ def _rules(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_description")
 def _descriptions(context: SystemContext) -> Iterator[Row]:
     yield dict(objoid=NAMESPACES[PUBLIC], classoid=PG_NAMESPACE, description=PUBLIC_COMMENT)
     for each in context.objects.relations.values():
@@ -179,14 +170,13 @@ def _descriptions(context: SystemContext) -> Iterator[Row]:
             yield dict(objoid=constraint.oid, classoid=PG_CONSTRAINT, description=constraint.comment)
 
 
-@rows_of("pg_depend")
 def _dependencies(context: SystemContext) -> Iterator[Row]:
     names = ("classid", "objid", "refclassid", "refobjid", "refobjsubid", "deptype")
     for source in (_relation_dependencies, _member_dependencies, _type_dependencies):
         yield from (dict(zip(names, each, strict=True)) for each in source(context.objects))
 
 
-def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
+def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
     for oid in objects.enums:
         yield PG_TYPE, oid, PG_NAMESPACE, NAMESPACES[PUBLIC], 0, "n"
         yield PG_TYPE, objects.types[oid].array_oid, PG_TYPE, oid, 0, "i"
@@ -196,7 +186,7 @@ def _type_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
                 yield PG_CLASS, relation.oid, PG_TYPE, int(each.type_oid), 0, "n"
 
 
-def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
+def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
     for each in (*objects.tables, *objects.views, *objects.sequences):
         yield PG_CLASS, each.oid, PG_NAMESPACE, NAMESPACES[PUBLIC], 0, "n"
         if each.owner is not None:
@@ -224,7 +214,7 @@ def _relation_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]
             yield PG_REWRITE, oid, PG_CONSTRAINT, key.oid, 0, "n"
 
 
-def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
+def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Value, ...]]:
     for oid, (table, attribute) in objects.defaults.items():
         yield PG_ATTRDEF, oid, PG_CLASS, table.oid, attribute.number, "a"
         if sequence := objects.find(PUBLIC, default_sequence(attribute.column)):
@@ -239,3 +229,17 @@ def _member_dependencies(objects: CatalogObjects) -> Iterator[tuple[Any, ...]]:
             yield PG_CONSTRAINT, oid, PG_CLASS, each.index.oid, 0, "n"
         elif each.index is not None:
             yield PG_CLASS, each.index.oid, PG_CONSTRAINT, oid, 0, "i"
+
+
+ROW_SOURCES = (
+    RowSource("pg_namespace", _namespaces),
+    RowSource("pg_class", _classes),
+    RowSource("pg_attribute", _attributes),
+    RowSource("pg_attrdef", _defaults),
+    RowSource("pg_index", _indexes),
+    RowSource("pg_constraint", _constraints),
+    RowSource("pg_sequence", _sequences),
+    RowSource("pg_rewrite", _rules),
+    RowSource("pg_description", _descriptions),
+    RowSource("pg_depend", _dependencies),
+)

@@ -1,15 +1,15 @@
 """The views of information_schema."""
 
 from collections.abc import Iterator
-from typing import Any
 
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID, PgType
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.system import builtins, type_names
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import NAMESPACES, SCHEMA_OWNER, Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, view_definition
-from argosy.sql.system.rows.registry import Lifetime, Row, rows_of
+from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
 
 CONSTRAINT_TYPES = {"p": "PRIMARY KEY", "u": "UNIQUE", "f": "FOREIGN KEY", "c": "CHECK"}
@@ -21,12 +21,12 @@ def _yes(value: bool) -> str:
     return "YES" if value else "NO"
 
 
-def _named(context: SystemContext, prefix: str, name: str, schema: str = PUBLIC) -> dict[str, Any]:
+def _named(context: SystemContext, prefix: str, name: str, schema: str = PUBLIC) -> dict[str, Value]:
     """Return the three columns that name an object, such as table_catalog, table_schema and table_name."""
     return {f"{prefix}_catalog": context.backend.database, f"{prefix}_schema": schema, f"{prefix}_name": name}
 
 
-def _table(context: SystemContext, relation: Relation) -> dict[str, Any]:
+def _table(context: SystemContext, relation: Relation) -> dict[str, Value]:
     return _named(context, "table", relation.name, relation.schema)
 
 
@@ -34,13 +34,13 @@ def _tables_and_views(context: SystemContext) -> list[Relation]:
     return [each for each in context.objects.relations.values() if each.kind in "rv"]
 
 
-def _type_names(context: SystemContext, kind: PgType) -> dict[str, Any]:
+def _type_names(context: SystemContext, kind: PgType) -> dict[str, Value]:
     is_builtin = kind.oid in TYPES_BY_OID
     data_type = "ARRAY" if kind.element else kind.sql_name if is_builtin else "USER-DEFINED"
     return dict(_named(context, "udt", kind.name, PG_CATALOG if is_builtin else PUBLIC), data_type=data_type)
 
 
-def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[str, Any]:
+def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[str, Value]:
     return dict(
         _type_names(context, type_names.find_type(oid)),
         character_maximum_length=type_names.character_length(oid, modifier),
@@ -53,25 +53,21 @@ def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[
     )  # fmt: skip
 
 
-@rows_of("schemata", Lifetime.USER)
 def _schemata(context: SystemContext) -> Iterator[Row]:
     for name in NAMESPACES:
         owner = SCHEMA_OWNER if name == PUBLIC else context.backend.user
         yield dict(catalog_name=context.backend.database, schema_name=name, schema_owner=owner)
 
 
-@rows_of("information_schema_catalog_name enabled_roles", Lifetime.USER)
 def _session(context: SystemContext) -> Iterator[Row]:
     yield dict(catalog_name=context.backend.database, role_name=context.backend.user)
 
 
-@rows_of("character_sets", Lifetime.USER)
 def _character_sets(context: SystemContext) -> Iterator[Row]:
     collation = _named(context, "default_collate", "C", PG_CATALOG)
     yield dict(collation, character_set_name="UTF8", character_repertoire="UCS", form_of_use="UTF8")
 
 
-@rows_of("collations", Lifetime.USER)
 def _collations(context: SystemContext) -> Iterator[Row]:
     return (
         dict(_named(context, "collation", each, PG_CATALOG), pad_attribute="NO PAD") for each in builtins.COLLATIONS
@@ -81,17 +77,15 @@ def _collations(context: SystemContext) -> Iterator[Row]:
 # -- Relations -------------------------------------------------------------------------------------------------------
 
 
-@rows_of("tables", Lifetime.USER)
 def _tables(context: SystemContext) -> Iterator[Row]:
     for each in _tables_and_views(context):
         kind = "BASE TABLE" if each.kind == "r" else "VIEW"
         yield dict(_table(context, each), table_type=kind, is_insertable_into=_yes(each.is_writable), is_typed="NO")
 
 
-@rows_of("columns column_udt_usage", Lifetime.USER)
 def _columns(context: SystemContext) -> Iterator[Row]:
     with_default = {(table, attribute.number) for table, attribute in context.objects.defaults.values()}
-    by_type: dict[tuple[int, int], dict[str, Any]] = {}
+    by_type: dict[tuple[int, int], dict[str, Value]] = {}
     for relation in _tables_and_views(context):
         for attribute in relation.attributes:
             number, column, key = attribute.number, attribute.column, (attribute.type_oid, attribute.modifier)
@@ -107,7 +101,7 @@ def _columns(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Any]:
+def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Value]:
     code = identity_code(attribute.column)
     sequence = context.objects.find(PUBLIC, attribute.column.sequence) if code else None
     if sequence is None:
@@ -120,7 +114,6 @@ def _identity(context: SystemContext, attribute: Attribute) -> dict[str, Any]:
     )  # fmt: skip
 
 
-@rows_of("element_types", Lifetime.USER)
 def _element_types(context: SystemContext) -> Iterator[Row]:
     for relation in _tables_and_views(context):
         for each in relation.attributes:
@@ -131,7 +124,6 @@ def _element_types(context: SystemContext) -> Iterator[Row]:
                 )  # fmt: skip
 
 
-@rows_of("views", Lifetime.USER)
 def _views(context: SystemContext) -> Iterator[Row]:
     flags = ("updatable", "insertable_into", "trigger_updatable", "trigger_deletable", "trigger_insertable_into")
     for each in _tables_and_views(context):
@@ -140,14 +132,12 @@ def _views(context: SystemContext) -> Iterator[Row]:
             yield dict(row, view_definition=view_definition(each), check_option="NONE")
 
 
-@rows_of("view_table_usage", Lifetime.USER)
 def _view_tables(context: SystemContext) -> Iterator[Row]:
     for view in context.objects.views:
         for name in view.source.dependencies:
             yield _named(context, "view", view.name) | _named(context, "table", name)
 
 
-@rows_of("sequences", Lifetime.USER)
 def _sequences(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.sequences:
         if each.owner is None or not identity_code(each.owner[1].column):
@@ -159,7 +149,6 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-@rows_of("routines", Lifetime.USER)
 def _routines(context: SystemContext) -> Iterator[Row]:
     for oid, each in builtins.functions().items():
         result = TYPES_BY_OID[each.result]
@@ -172,7 +161,6 @@ def _routines(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("parameters", Lifetime.USER)
 def _parameters(context: SystemContext) -> Iterator[Row]:
     for oid, each in builtins.functions().items():
         for number, type_oid in enumerate(each.arguments, 1):
@@ -186,7 +174,7 @@ def _parameters(context: SystemContext) -> Iterator[Row]:
 # -- Constraints -----------------------------------------------------------------------------------------------------
 
 
-def _not_null_constraints(context: SystemContext) -> Iterator[dict[str, Any]]:
+def _not_null_constraints(context: SystemContext) -> Iterator[dict[str, Value]]:
     """Yield a CHECK for each NOT NULL column, as the standard has it."""
     for table in context.objects.tables:
         for number, column, _, _ in table.attributes:
@@ -199,11 +187,10 @@ def _not_null_constraints(context: SystemContext) -> Iterator[dict[str, Any]]:
                 )  # fmt: skip
 
 
-def _constraint(context: SystemContext, constraint: Constraint, table: Relation | None = None) -> dict[str, Any]:
+def _constraint(context: SystemContext, constraint: Constraint, table: Relation | None = None) -> dict[str, Value]:
     return _named(context, "constraint", constraint.name) | _table(context, table or constraint.table)
 
 
-@rows_of("table_constraints", Lifetime.USER)
 def _constraints(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.constraints.values():
         yield dict(
@@ -215,7 +202,6 @@ def _constraints(context: SystemContext) -> Iterator[Row]:
     yield from _not_null_constraints(context)
 
 
-@rows_of("check_constraints", Lifetime.USER)
 def _checks(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.constraints.values():
         if each.kind == "c":
@@ -223,7 +209,6 @@ def _checks(context: SystemContext) -> Iterator[Row]:
     yield from _not_null_constraints(context)
 
 
-@rows_of("key_column_usage", Lifetime.USER)
 def _key_columns(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.constraints.values():
         parent_key = each.index.source.columns if each.kind == "f" and each.index else None
@@ -235,7 +220,6 @@ def _key_columns(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-@rows_of("constraint_column_usage", Lifetime.USER)
 def _constraint_columns(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.constraints.values():
         table = each.parent or each.table
@@ -243,13 +227,11 @@ def _constraint_columns(context: SystemContext) -> Iterator[Row]:
             yield dict(_constraint(context, each, table), column_name=table.attributes[number - 1].column.name)
 
 
-@rows_of("constraint_table_usage", Lifetime.USER)
 def _constraint_tables(context: SystemContext) -> Iterator[Row]:
     constraints = context.objects.constraints.values()
     return (_constraint(context, each, each.parent) for each in constraints if each.parent or each.kind in "pu")
 
 
-@rows_of("referential_constraints", Lifetime.USER)
 def _foreign_keys(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.constraints.values():
         if each.kind == "f":
@@ -265,7 +247,7 @@ def _foreign_keys(context: SystemContext) -> Iterator[Row]:
 # -- Privileges ------------------------------------------------------------------------------------------------------
 
 
-def _grants(context: SystemContext, privileges: tuple[str, ...]) -> Iterator[dict[str, Any]]:
+def _grants(context: SystemContext, privileges: tuple[str, ...]) -> Iterator[dict[str, Value]]:
     """Yield the user's own privileges. Those of all users would multiply the rows by their number."""
     user = context.backend.user
     for each in privileges:
@@ -273,14 +255,12 @@ def _grants(context: SystemContext, privileges: tuple[str, ...]) -> Iterator[dic
             yield dict(grantor=user, grantee=user, privilege_type=each, is_grantable="NO")
 
 
-@rows_of("table_privileges role_table_grants", Lifetime.STATEMENT)
 def _table_privileges(context: SystemContext) -> Iterator[Row]:
     for relation in (*context.objects.tables, *context.objects.views):
         for each in _grants(context, TABLE_PRIVILEGES):
             yield dict(each | _table(context, relation), with_hierarchy=_yes(each["privilege_type"] == "SELECT"))
 
 
-@rows_of("column_privileges role_column_grants", Lifetime.STATEMENT)
 def _column_privileges(context: SystemContext) -> Iterator[Row]:
     for relation in (*context.objects.tables, *context.objects.views):
         for each in _grants(context, COLUMN_PRIVILEGES):
@@ -288,8 +268,32 @@ def _column_privileges(context: SystemContext) -> Iterator[Row]:
                 yield dict(each | _table(context, relation), column_name=attribute.column.name)
 
 
-@rows_of("usage_privileges role_usage_grants", Lifetime.STATEMENT)
 def _usage_privileges(context: SystemContext) -> Iterator[Row]:
     for sequence in context.objects.sequences:
         for each in _grants(context, ("USAGE",)):
             yield dict(each | _named(context, "object", sequence.name), object_type="SEQUENCE")
+
+
+ROW_SOURCES = (
+    RowSource("schemata", _schemata, Lifetime.USER),
+    RowSource("information_schema_catalog_name enabled_roles", _session, Lifetime.USER),
+    RowSource("character_sets", _character_sets, Lifetime.USER),
+    RowSource("collations", _collations, Lifetime.USER),
+    RowSource("tables", _tables, Lifetime.USER),
+    RowSource("columns column_udt_usage", _columns, Lifetime.USER),
+    RowSource("element_types", _element_types, Lifetime.USER),
+    RowSource("views", _views, Lifetime.USER),
+    RowSource("view_table_usage", _view_tables, Lifetime.USER),
+    RowSource("sequences", _sequences, Lifetime.USER),
+    RowSource("routines", _routines, Lifetime.USER),
+    RowSource("parameters", _parameters, Lifetime.USER),
+    RowSource("table_constraints", _constraints, Lifetime.USER),
+    RowSource("check_constraints", _checks, Lifetime.USER),
+    RowSource("key_column_usage", _key_columns, Lifetime.USER),
+    RowSource("constraint_column_usage", _constraint_columns, Lifetime.USER),
+    RowSource("constraint_table_usage", _constraint_tables, Lifetime.USER),
+    RowSource("referential_constraints", _foreign_keys, Lifetime.USER),
+    RowSource("table_privileges role_table_grants", _table_privileges, Lifetime.STATEMENT),
+    RowSource("column_privileges role_column_grants", _column_privileges, Lifetime.STATEMENT),
+    RowSource("usage_privileges role_usage_grants", _usage_privileges, Lifetime.STATEMENT),
+)

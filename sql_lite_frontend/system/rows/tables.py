@@ -1,19 +1,19 @@
 """The rows of system tables as tuples. Each table is computed when a statement first reads it."""
 
 from functools import cache
-from typing import Any
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import named_oid
 from argosy.sql.base.system.relations import SystemColumn, SystemRelation
 from argosy.sql.base.types import Type
 from argosy.sql.planner.system.tables import system_type
 from argosy.sql.system.context import SystemContext, TableRows
 from argosy.sql.system.rows import builtin, enums_and_extensions, relations, standard, views
-from argosy.sql.system.rows.registry import ROW_SOURCES, Compute, Lifetime
+from argosy.sql.system.rows.registry import Compute, Lifetime
 
-__all__ = ["builtin", "enums_and_extensions", "relations", "standard", "table_rows", "views"]
-
+_MODULES = (builtin, enums_and_extensions, relations, standard, views)
+ROW_SOURCES = {name: each for module in _MODULES for each in module.ROW_SOURCES for name in each.names.split()}
 _BLANKS = {Type.BOOLEAN: False, Type.INTEGER: 0, Type.REAL: 0.0, Type.TEXT: "", Type.BLOB: b""}
 
 
@@ -28,7 +28,7 @@ def table_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
 def _cached_rows(relation: SystemRelation, context: SystemContext) -> TableRows:
     if relation.name not in ROW_SOURCES:
         return TableRows([])
-    compute, lifetime = ROW_SOURCES[relation.name]
+    _, compute, lifetime = ROW_SOURCES[relation.name]
     if lifetime is Lifetime.STATEMENT:
         return _compute(relation, compute, context)
     tables, backend = context.cache().tables, context.backend
@@ -47,7 +47,7 @@ def _compute(relation: SystemRelation, compute: Compute, context: SystemContext)
 
 
 @cache
-def _blank(column: SystemColumn) -> Any:
+def _blank(column: SystemColumn) -> Value:
     if not column.not_null:
         return None
     return (

@@ -12,14 +12,13 @@ from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.lookup import to_alias
 from argosy.sql.system.objects import OWNER_OID
 from argosy.sql.system.printing.definitions import index_definition, view_definition
-from argosy.sql.system.rows.registry import Lifetime, Row, rows_of
+from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import sequence_type
 from argosy.sql.system.type_names import format_type
 
 HIDDEN_PASSWORD = "********"  # PostgreSQL shows this for every role, whether or not it has a password.
 
 
-@rows_of("pg_tables", Lifetime.USER)
 def _tables(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.relations.values():
         if each.kind == "r":
@@ -29,7 +28,6 @@ def _tables(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-@rows_of("pg_views", Lifetime.USER)
 def _views(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.relations.values():
         if each.kind == "v":
@@ -37,14 +35,12 @@ def _views(context: SystemContext) -> Iterator[Row]:
             yield dict(schemaname=each.schema, viewname=each.name, viewowner=owner, definition=view_definition(each))
 
 
-@rows_of("pg_indexes")
 def _indexes(context: SystemContext) -> Iterator[Row]:
     for table in context.objects.tables:
         for each in table.indexes:
             yield dict(schemaname=PUBLIC, tablename=table.name, indexname=each.name, indexdef=index_definition(each))
 
 
-@rows_of("pg_sequences", Lifetime.STATEMENT)
 def _sequences(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.sequences:
         source, oid = each.source, sequence_type(each)
@@ -59,19 +55,16 @@ def _sequences(context: SystemContext) -> Iterator[Row]:
 # Argosy keeps no statistics of its activity, so the counters in the pg_stat views are NULL.
 
 
-@rows_of("pg_stat_user_tables pg_stat_all_tables", Lifetime.STATEMENT)
 def _table_statistics(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.tables:
         yield dict(relid=each.oid, schemaname=PUBLIC, relname=each.name, n_live_tup=context.size(each).rows)
 
 
-@rows_of("pg_statio_user_tables pg_statio_all_tables")
 def _table_reads(context: SystemContext) -> Iterator[Row]:
     for each in context.objects.tables:
         yield dict(relid=each.oid, schemaname=PUBLIC, relname=each.name)
 
 
-@rows_of("pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes")
 def _index_statistics(context: SystemContext) -> Iterator[Row]:
     for table in context.objects.tables:
         for each in table.indexes:
@@ -83,7 +76,6 @@ def _index_statistics(context: SystemContext) -> Iterator[Row]:
 # -- The session -----------------------------------------------------------------------------------------------------
 
 
-@rows_of("pg_database pg_stat_database", Lifetime.STATEMENT)
 def _databases(context: SystemContext) -> Iterator[Row]:
     for name, oid in context.databases.items():
         yield dict(
@@ -92,7 +84,6 @@ def _databases(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_authid", Lifetime.STATEMENT)
 def _authorizations(context: SystemContext) -> Iterator[Row]:
     for oid, each in context.roles.items():
         yield dict(
@@ -102,12 +93,10 @@ def _authorizations(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
-@rows_of("pg_roles", Lifetime.STATEMENT)
 def _roles(context: SystemContext) -> Iterator[Row]:
     return (dict(each, rolpassword=HIDDEN_PASSWORD) for each in _authorizations(context))
 
 
-@rows_of("pg_shadow", Lifetime.STATEMENT)
 def _logins(context: SystemContext) -> Iterator[Row]:
     for oid, each in context.roles.items():
         if each.can_login:
@@ -117,12 +106,10 @@ def _logins(context: SystemContext) -> Iterator[Row]:
             )  # fmt: skip
 
 
-@rows_of("pg_user", Lifetime.STATEMENT)
 def _users(context: SystemContext) -> Iterator[Row]:
     return (dict(each, passwd=HIDDEN_PASSWORD) for each in _logins(context))
 
 
-@rows_of("pg_stat_activity", Lifetime.STATEMENT)
 def _activity(context: SystemContext) -> Iterator[Row]:
     backend = context.backend
     yield dict(
@@ -132,7 +119,6 @@ def _activity(context: SystemContext) -> Iterator[Row]:
     )  # fmt: skip
 
 
-@rows_of("pg_settings", Lifetime.STATEMENT)
 def _settings(context: SystemContext) -> Iterator[Row]:
     for each in context.backend.settings():
         default = each["reset_val"]
@@ -141,19 +127,16 @@ def _settings(context: SystemContext) -> Iterator[Row]:
         yield dict(context="user", vartype=kind, source=source, boot_val=default, pending_restart=False) | dict(each)
 
 
-@rows_of("pg_prepared_statements", Lifetime.STATEMENT)
 def _prepared_statements(context: SystemContext) -> Iterator[Row]:
     for each in context.backend.prepared():
         lists = (name for name in ("parameter_types", "result_types") if each.get(name) is not None)
         yield {**each, **{name: Array(to_alias("regtype", context, oid) for oid in each[name]) for name in lists}}
 
 
-@rows_of("pg_cursors", Lifetime.STATEMENT)
 def _cursors(context: SystemContext) -> Iterable[Row]:
     return context.backend.cursors()
 
 
-@rows_of("pg_timezone_names", Lifetime.STATEMENT)
 def _time_zones(context: SystemContext) -> Iterator[Row]:
     from zoneinfo import ZoneInfo, available_timezones
 
@@ -164,3 +147,24 @@ def _time_zones(context: SystemContext) -> Iterator[Row]:
         yield dict(
             name=name, abbrev=local.tzname(), utc_offset=Interval(0, 0, int(offset * 1e6)), is_dst=bool(local.dst())
         )
+
+
+ROW_SOURCES = (
+    RowSource("pg_tables", _tables, Lifetime.USER),
+    RowSource("pg_views", _views, Lifetime.USER),
+    RowSource("pg_indexes", _indexes),
+    RowSource("pg_sequences", _sequences, Lifetime.STATEMENT),
+    RowSource("pg_stat_user_tables pg_stat_all_tables", _table_statistics, Lifetime.STATEMENT),
+    RowSource("pg_statio_user_tables pg_statio_all_tables", _table_reads),
+    RowSource("pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes", _index_statistics),
+    RowSource("pg_database pg_stat_database", _databases, Lifetime.STATEMENT),
+    RowSource("pg_authid", _authorizations, Lifetime.STATEMENT),
+    RowSource("pg_roles", _roles, Lifetime.STATEMENT),
+    RowSource("pg_shadow", _logins, Lifetime.STATEMENT),
+    RowSource("pg_user", _users, Lifetime.STATEMENT),
+    RowSource("pg_stat_activity", _activity, Lifetime.STATEMENT),
+    RowSource("pg_settings", _settings, Lifetime.STATEMENT),
+    RowSource("pg_prepared_statements", _prepared_statements, Lifetime.STATEMENT),
+    RowSource("pg_cursors", _cursors, Lifetime.STATEMENT),
+    RowSource("pg_timezone_names", _time_zones, Lifetime.STATEMENT),
+)

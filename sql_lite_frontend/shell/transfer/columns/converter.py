@@ -14,13 +14,13 @@ from collections.abc import Callable, Sequence
 from datetime import date, datetime, time
 from decimal import Decimal
 from math import isfinite
-from typing import Any
 
 from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS, SQL_TYPES, to_text
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX, check_integer, check_real
 from argosy.sql.planner.dml import column_default
@@ -40,7 +40,6 @@ BOOLEAN_WORDS = dict.fromkeys(("true", "t", "yes", "y", "on", "1", "1.0"), True)
     ("false", "f", "no", "n", "off", "0", "0.0"), False
 )
 Report = Callable[[int, str], None]  # Receives a line and a message about it.
-Rows = list[tuple[Any, ...]]
 
 
 class ColumnConverter:
@@ -63,7 +62,7 @@ class ColumnConverter:
         self._fit = data_type(value_type(column)).fit(column.name)
         self._precision = precision_of(column)
 
-    def convert(self, raw: Sequence[Any], errors: dict[int, str]) -> Sequence[Any]:
+    def convert(self, raw: Sequence[Value], errors: dict[int, str]) -> Sequence[Value]:
         """Return the SQL values. The reason for each bad value is stored in `errors` under its position."""
         special = self._special_values
         if not self._typed and not special.keys().isdisjoint(raw):
@@ -81,7 +80,7 @@ class ColumnConverter:
                 values.append(None)
         return values
 
-    def report_rounding(self, batch: RowBatch, values: Sequence[Any], warn: Report) -> None:
+    def report_rounding(self, batch: RowBatch, values: Sequence[Value], warn: Report) -> None:
         """Warn, once, of a number that has more digits than its REAL or NUMERIC(p, s) column keeps."""
         column, raw = self.column, batch.columns[self.position]
         if self._rounding_reported or column.type.element:
@@ -95,12 +94,12 @@ class ColumnConverter:
                 warn(line, f"column {column.name} rounds {str(each)[:SHOWN_CHARS_MAX]} and any later values to {kept}")
                 return
 
-    def _may_round(self, raw: Sequence[Any]) -> bool:
+    def _may_round(self, raw: Sequence[Value]) -> bool:
         # A JSON number is a float only if that keeps its digits.
         texts = [str(each) for each in raw if type(each) is not float] if self._typed else raw
         return max(map(len, texts), default=0) > REAL_DIGITS
 
-    def _is_rounded(self, text: str, value: Any) -> bool:
+    def _is_rounded(self, text: str, value: Value) -> bool:
         if self._precision:
             _, digits, exponent = value.as_tuple()
             return -exponent > self._precision.scale and any(digits[self._precision.scale + exponent :])
@@ -109,7 +108,7 @@ class ColumnConverter:
         number = read_number(text, "." if self._typed else self._format.mark or ".")
         return number is not None and Decimal(number) != Decimal(repr(value))
 
-    def _convert_in_bulk(self, values: Sequence[Any]) -> Sequence[Any]:
+    def _convert_in_bulk(self, values: Sequence[Value]) -> Sequence[Value]:
         """Convert values in SQL's own format. Raises an error if one needs `_convert_cell`."""
         sql_type, non_null = self.column.type, values
         python_types = set(map(type, values))
@@ -137,7 +136,7 @@ class ColumnConverter:
         remaining = iter(converted)
         return [None if each is None else next(remaining) for each in values]
 
-    def _convert_cell(self, raw: Any) -> Any:
+    def _convert_cell(self, raw: Value) -> Value:
         """Convert one value. Raises a `SqlError` that names the column."""
         column = self.column
         if raw is MISSING and self._default is MISSING:
@@ -152,7 +151,7 @@ class ColumnConverter:
             raise SqlError("23502", f"column {column.name} cannot be NULL")
         return value
 
-    def _convert_value(self, value: Any) -> Any:
+    def _convert_value(self, value: Value) -> Value:
         sql_type = self.column.type
         if isinstance(value, str):
             return self._parse_text(value)
@@ -177,7 +176,7 @@ class ColumnConverter:
             return bool(value)
         raise SqlError("22P02", f"{str(value)[:SHOWN_CHARS_MAX]} is not a valid {sql_type} value")
 
-    def _parse_text(self, text: str) -> Any:
+    def _parse_text(self, text: str) -> Value:
         sql_type = self.column.type
         try:
             text.encode()
@@ -199,7 +198,7 @@ class ColumnConverter:
         except (ValueError, KeyError):
             raise SqlError("22P02", f"{show(text)} is not a valid {sql_type} value") from None
 
-    def _parse_number(self, text: str) -> Any:
+    def _parse_number(self, text: str) -> Value:
         sql_type, mark = self.column.type, self._format.mark
         number = read_number(text, mark or ".") or (None if mark else read_number(text, ","))
         if number is None and mark == ",":
@@ -228,7 +227,7 @@ class ColumnConverter:
 
 def convert_batch(
     converters: Sequence[ColumnConverter], batch: RowBatch, reject: Report, warn: Report
-) -> tuple[Sequence[int], list[Sequence[Any]]]:
+) -> tuple[Sequence[int], list[Sequence[Value]]]:
     """Return the lines and the columns of the valid rows. Calls `reject` for the other rows."""
     errors: dict[int, str] = {}
     columns = [each.convert(batch.columns[each.position], errors) for each in converters]
@@ -242,7 +241,7 @@ def convert_batch(
     return [batch.lines[each] for each in valid], [[values[each] for each in valid] for values in columns]
 
 
-def _json_text(value: Any) -> str:
+def _json_text(value: Value) -> str:
     """Return a nested JSON value as text. `json.dumps` cannot write a `Decimal` with all its digits."""
     try:
         return json.dumps(value, ensure_ascii=False)
@@ -303,7 +302,7 @@ def _check_shape(pattern: re.Pattern[str], values: Sequence[str]) -> Sequence[st
     return values
 
 
-COLUMN_PARSERS: dict[Type, Callable[[Sequence[str]], Sequence[Any]]] = {
+COLUMN_PARSERS: dict[Type, Callable[[Sequence[str]], Sequence[Value]]] = {
     Type.INTEGER: lambda values: _check_integers(list(map(int, _check_number_syntax(values)))),
     Type.REAL: _parse_reals,
     Type.TEXT: _check_texts,

@@ -1,8 +1,8 @@
 """The search for a column of a file that can be the primary key of a new table."""
 
 from collections.abc import Sequence
-from typing import Any
 
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL, RowBatch
 
@@ -32,7 +32,7 @@ class KeyFinder:
         while len(self._candidates) > 1 and sum(map(len, self._candidates.values())) > SEEN_MAX:
             self._candidates.popitem()
 
-    def _is_unique(self, seen: set[int], values: Sequence[Any]) -> bool:
+    def _is_unique(self, seen: set[int], values: Sequence[Value]) -> bool:
         if self._typed:
             values = ["" if each is None or each is MISSING else str(each) for each in values]
         before = len(seen)

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any
 
 from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL
 from argosy.sql.shell.transfer.columns.dates import DateProfile
@@ -41,7 +41,7 @@ class ColumnProfile:
         self.marker = ""
         self.lines: dict[str, int] = {}
 
-    def observe(self, values: Sequence[Any], lines: Sequence[int]) -> None:
+    def observe(self, values: Sequence[Value], lines: Sequence[int]) -> None:
         """Update the evidence with the column's values in one batch."""
         if self.text is not None or self.declared in (Type.BOOLEAN, Type.BLOB, *SQL_FORMAT_TYPES):
             self.has_values = True
@@ -94,7 +94,7 @@ class ColumnProfile:
             elif not each.isspace():
                 self.marker = self.marker or each.strip()
 
-    def _json_texts(self, values: Sequence[Any]) -> Sequence[str]:
+    def _json_texts(self, values: Sequence[Value]) -> Sequence[str]:
         """Record the JSON values whose type is their evidence, and return those that must be examined as text."""
         if self.declared is Type.TEXT or (self.declared in NUMBER_TYPES and str not in set(map(type, values))):
             return ()

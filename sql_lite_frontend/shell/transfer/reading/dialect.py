@@ -72,12 +72,15 @@ def _detect_quoting(lines: list[str], delimiter: str, options: Options) -> Diale
     dialect = Dialect(delimiter, quote, escape, bool(options.trim) and delimiter != " ", options.null)
     if options.trim is None and delimiter != " " and _is_padded(dialect, lines):
         dialect = replace(dialect, trim=True)
-    if not quote or not _errors(dialect, lines):
-        return dialect
-    text = "".join(lines)
+    return _with_other_quoting(dialect, lines, options) if quote and _errors(dialect, lines) else dialect
+
+
+def _with_other_quoting(dialect: Dialect, lines: list[str], options: Options) -> Dialect:
+    """Return a dialect with escapes or without quotes if that reads the lines better than `dialect` does."""
+    text, quote = "".join(lines), dialect.quote
     if options.escape is None and f"\\{quote}" in text and not _errors(replace(dialect, escape="\\"), lines):
         return replace(dialect, escape="\\")
-    if options.quote is None and delimiter == "\t" and quote * 2 not in text:
+    if options.quote is None and dialect.delimiter == "\t" and quote * 2 not in text:
         # Many programs write TSV without quoting, so a field can start with a quote that is part of the text.
         unquoted = replace(dialect, quote="")
         records = _content(unquoted, lines)

@@ -7,11 +7,11 @@ object. Except with one per line, the records are numbered from 1, and that numb
 import re
 from collections.abc import Iterator, Sequence
 from itertools import repeat
-from typing import Any
 
 import msgspec
 
 from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.rows import Value
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.batch import MISSING, RowBatch, show
 from argosy.sql.shell.transfer.columns.names import find_column
@@ -30,7 +30,7 @@ from argosy.sql.storage.catalog import Table
 KEY_DEPTH_MAX = 4  # How deep in nested objects the records are looked for.
 NEXT_OBJECT = re.compile(r"\}\s*\{")
 CSV_OPTIONS = ("NULL", "HEADER", "DELIMITER", "QUOTE", "ESCAPE", "TRIM", "SKIP", "COMMENT", "COLUMNS")
-Item = tuple[int, Any, str]  # A record's number, its value, and the reason if it is invalid.
+Item = tuple[int, Value, str]  # A record's number, its value, and the reason if it is invalid.
 
 
 class JsonReader:
@@ -148,7 +148,7 @@ class JsonReader:
                 items = [(line, *_parse_line(text)) for line, text in content if not text.startswith(COMMENT_PREFIXES)]
                 yield self._sort_items(items, reader.position())
 
-    def _parse_exactly(self, texts: list[str]) -> Sequence[dict[str, Any]] | None:
+    def _parse_exactly(self, texts: list[str]) -> Sequence[dict[str, Value]] | None:
         """Parse lines in bulk. Counting the keys in the text rules out duplicates faster than checking each object."""
         if self._is_flat and (records := _parse_whole_lines(texts, FLAT_DECODER)):
             text = "".join(texts)
@@ -189,7 +189,7 @@ class JsonReader:
         columns = self._columns(numbers, [record for _, record, reason in items if not reason])
         return RowBatch(numbers, columns, [(number, reason) for number, _, reason in items if reason], [], bytes_read)
 
-    def _columns(self, numbers: Sequence[int], records: Sequence[dict[str, Any]]) -> list[list[Any]]:
+    def _columns(self, numbers: Sequence[int], records: Sequence[dict[str, Value]]) -> list[list[Value]]:
         """Add the new keys of the records to `fields`, and return the values by key."""
         known = set(self.fields)
         if not all(map(known.issuperset, records)):
@@ -221,16 +221,16 @@ def _is_object_line(line: str) -> bool:
     return line.startswith("{") and line.endswith("}")
 
 
-def _parse_roughly(texts: list[str]) -> Sequence[dict[str, Any]] | None:
+def _parse_roughly(texts: list[str]) -> Sequence[dict[str, Value]] | None:
     """Return the objects like `_parse_whole_lines`, but faster, with rounded fractions and no check of the keys."""
     try:
-        records: list[dict[str, Any]] = list(map(msgspec.json.Decoder(dict).decode, texts))
+        records: list[dict[str, Value]] = list(map(msgspec.json.Decoder(dict).decode, texts))
     except (msgspec.DecodeError, ValueError, RecursionError):
         return None
     return records
 
 
-def _parse_whole_lines(texts: list[str], decoder: Any) -> Sequence[dict[str, Any]] | None:
+def _parse_whole_lines(texts: list[str], decoder: Value) -> Sequence[dict[str, Value]] | None:
     """Return the objects if each text is exactly one, and otherwise None. This is the fast path."""
     try:
         # For a line that starts with no value, the scanner raises StopIteration, which shortens the list.
@@ -243,7 +243,7 @@ def _parse_whole_lines(texts: list[str], decoder: Any) -> Sequence[dict[str, Any
     return records if set(map(type, records)) == {dict} and ends == tuple(map(len, texts)) else None
 
 
-def _parse_line(text: str) -> tuple[Any, str]:
+def _parse_line(text: str) -> tuple[Value, str]:
     """Return the object in a line, or None and the reason. Joined files have byte order marks inside."""
     try:
         value, end = DECODER.raw_decode(text, text[0] == "\ufeff")

@@ -5,8 +5,9 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from decimal import Decimal, InvalidOperation
-from typing import Any, TextIO
+from typing import TextIO
 
+from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.batch import show
@@ -32,7 +33,7 @@ def _parse_fraction(text: str) -> float | Decimal:
     raise ValueError(f"{text} is too large or too small")
 
 
-def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _build_object(pairs: list[tuple[str, Value]]) -> dict[str, Value]:
     """Build a JSON object. Raises `ValueError` for a duplicate key, because one of its values would be lost."""
     members = dict(pairs)
     if len(members) < len(pairs):
@@ -40,7 +41,7 @@ def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return members
 
 
-def _reject_constant(text: str) -> Any:
+def _reject_constant(text: str) -> Value:
     raise ValueError(f"{text} is not a valid JSON number")
 
 
@@ -72,7 +73,7 @@ class JsonStream:
                 self._position = end
                 return self._text[end : end + 1]
 
-    def value(self) -> tuple[Any, str]:
+    def value(self) -> tuple[Value, str]:
         """Decode the next value. Returns it, or None and the reason if it is well-formed but cannot be stored."""
         self.peek()
         try:
@@ -114,7 +115,7 @@ class JsonStream:
             raise self.error(f"expected {character}")
         self._position += 1
 
-    def _decode(self, decoder: json.JSONDecoder) -> Any:
+    def _decode(self, decoder: json.JSONDecoder) -> Value:
         while True:
             try:
                 value, end = decoder.raw_decode(self._text, self._position)

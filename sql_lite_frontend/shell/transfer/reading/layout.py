@@ -102,9 +102,9 @@ def _comment_prefix(record: Record) -> str:
 
 def _skip_preamble(path: Path, records: Sequence[Record], options: Options, names: Sequence[str]) -> int:
     """Return the position of the first record after the titles and comments."""
-    width = common_width([each for each in records if not _comment_prefix(each)] or records)
+    width, last = common_width([each for each in records if not _comment_prefix(each)] or records), len(records) - 1
     start = 0
-    while start < len(records) - 1 and options.comment is None and _is_comment(records, start, width, names):
+    while start < last and options.comment is None and _is_comment(records, start, width, names):
         start += 1
     first = records[start]
     # Empty fields at the end of every row do not make the header look short.
@@ -112,23 +112,36 @@ def _skip_preamble(path: Path, records: Sequence[Record], options: Options, name
     if options.header is False or (len(first.fields) >= width and _names_columns(first, names)):
         return start
     end = start
-    while end < len(records) - 1 and _is_title(records[end], width, options.header is None):
+    while end < last and _is_title(records[end], width, options.header is None):
         end += 1
     if end == start:
         return start
+    return end if _ends_titles(path, records, start, end, options, names) else start
+
+
+def _ends_titles(
+    path: Path, records: Sequence[Record], start: int, end: int, options: Options, names: Sequence[str]
+) -> bool:
+    """Return whether the record at `end` is the header, so that the short ones from `start` on are titles."""
     header, after_gap = records[end], records[end].first > records[end - 1].last + 1
     all_text = len(header.fields) > 1 and not any(map(looks_like_value, header.fields))
-    if _is_header(records, end, names) or (after_gap and all_text and not names and len(records) > end + 1):
-        return end
+    may_be_header = all_text and not names and len(records) > end + 1
+    if _is_header(records, end, names) or (after_gap and may_be_header):
+        return True
+    if options.header is None and may_be_header:
+        _refuse_possible_title(path, records[start], header)
+    return False
+
+
+def _refuse_possible_title(path: Path, first: Record, header: Record) -> None:
+    """Raise `ShellError` if the first record has one field with text, unless it looks like a column's name."""
     is_name = len(first.fields) == 1 and first.fields[0].isidentifier() and first.fields[0].islower()
-    doubtful = all_text and not is_name and len(_filled(first.fields)) == 1 < len(records) - end
-    if options.header is None and not names and doubtful:
+    if not is_name and len(_filled(first.fields)) == 1:
         raise ShellError(
             f"{_line(first)} of {path} may be a title: it has only {show(_filled(first.fields)[0])}, but line "
             f"{header.first:,} has {len(header.fields)} fields",
             f"add SKIP {header.first - 1} if it is a title, or HEADER if it names the columns",
         )
-    return start
 
 
 def _is_comment(records: Sequence[Record], position: int, width: int, names: Sequence[str]) -> bool:
@@ -219,9 +232,16 @@ def _check_first_row(path: Path, first: Record, rows: Sequence[Record], table: T
             f"line {header.first:,} of {path} looks like the header, but {_line(first)} comes before it",
             f"add SKIP {header.first - 1} if the lines before the header are titles, or NO HEADER if all are rows",
         )
-    if any(map(looks_like_value, first.fields)):
-        return
+    if not any(map(looks_like_value, first.fields)):
+        _refuse_possible_header(path, first, rows, table, names)
+
+
+def _refuse_possible_header(
+    path: Path, first: Record, rows: Sequence[Record], table: Table, names: Sequence[str]
+) -> None:
+    """Raise `ShellError` if a field of the first record does not fit the values below it, or resembles a name."""
     types = {each.name: each.type for each in table.writable_columns}
+    all_names = list(types)
     typed = value_columns(rows, len(first.fields))
     for position, (text, name) in enumerate(zip(first.fields, names, strict=False)):
         if not _filled([text]) or text in NULL_MARKERS:

@@ -7,7 +7,7 @@ from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.base.types import Type
 from argosy.sql.postgres.session import PostgresSession
-from argosy.sql.system.rows.registry import ROW_SOURCES
+from argosy.sql.system.rows.tables import ROW_SOURCES
 
 SCHEMA = """
 CREATE TABLE shelf (id serial PRIMARY KEY, label varchar(20) NOT NULL UNIQUE);

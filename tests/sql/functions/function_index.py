@@ -1,0 +1,45 @@
+"""The manual's index of functions, from the registries. `python -m tests.sql.functions.function_index` rewrites it."""
+
+from pathlib import Path
+
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.functions.registry import Aggregate
+from argosy.sql.functions.windows import WindowFunction
+from argosy.sql.parser.query.lowering import OPERATOR_NAMES
+from argosy.sql.planner.binding.rules import rules_of
+
+PAGE = Path(__file__).parents[3] / "docs" / "sql" / "function-index.md"
+HEAD = """# Index of functions
+
+This page lists the functions in the engine's registry, from which it is generated. It leaves out those that a parser
+rewrites, casts that are written as calls, and the `generate_series` of Argosy's dialect. The functions are described
+[for the shell and `argosy.dbapi`](functions.md) and [for PostgreSQL connections](../postgres/types.md).
+
+| Kind | Dialects | Functions |
+|---|---|---|
+"""
+# The registry also has the calls that the parser makes of operators and other syntax.
+SYNTAX = {*OPERATOR_NAMES, "and", "or", "not", "in", "case", "array", "interval", "slice", "subscript"}
+DIALECTS = {(Dialect.ARGOSY, Dialect.POSTGRES): "Both", (Dialect.ARGOSY,): "Argosy", (Dialect.POSTGRES,): "PostgreSQL"}
+
+
+def kind_of(name, registry):
+    special = {Aggregate: "Aggregate", WindowFunction: "Window"}.get(type(registry.special.get(name)))
+    if special or registry.set_function(name):
+        return special or "Set-returning"
+    return "Scalar, volatile" if registry.is_volatile(name) else "Scalar"
+
+
+def render():
+    dialects, rows = {}, {}
+    for dialect in Dialect:
+        registry = rules_of(dialect).functions
+        for name in set(registry.public_names()) - SYNTAX:
+            dialects.setdefault((kind_of(name, registry), name), []).append(dialect)
+    for (kind, name), found in sorted(dialects.items()):
+        rows.setdefault((kind, DIALECTS[tuple(found)]), []).append(f"`{name}`")
+    return HEAD + "".join(f"| {kind} | {who} | {', '.join(names)} |\n" for (kind, who), names in sorted(rows.items()))
+
+
+if __name__ == "__main__":
+    PAGE.write_text(render())

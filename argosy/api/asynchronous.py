@@ -128,6 +128,21 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
     async def _atomically(self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
         return await function(self)
 
+    @overload
+    async def get(self, key: BytesOrStr, *, for_update: bool = False) -> bytes | None: ...
+
+    @overload
+    async def get(self, key: BytesOrStr, default: T, *, for_update: bool = False) -> bytes | T: ...
+
+    async def get(self, key: BytesOrStr, default: Any = None, *, for_update: bool = False) -> Any:
+        """Return the value of `key`, or `default` if the key does not exist.
+
+        With `for_update`, first wait for an exclusive lock on the key, which lasts until the transaction ends, and
+        return the newest value. That raises `LockTimeout` after the database's timeout, or `Deadlock`.
+        """
+        value = await self._runner.run(self._get_for_update(key) if for_update else self._txn.get(as_bytes(key)))
+        return default if value is None else value
+
     async def _write(self, key: bytes, value: bytes | None) -> None:
         self._txn.write_many({key: value})
 
@@ -289,7 +304,12 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
             yield AsyncTransaction(attempt, self._runner)
             await self._runner.run(attempt.commit(find_conflict=True))
         finally:
-            attempt.rollback()
+            self._end(attempt)
+
+    def _end(self, attempt: KvTransaction) -> None:
+        attempt.rollback()
+        if attempt.has_locks:
+            self._runner.spawn(attempt.release_locks())
 
     @asynccontextmanager
     async def snapshot(self, at: int | None = None, *, staleness: float = 0.0) -> AsyncIterator[AsyncTransaction]:
@@ -331,7 +351,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
                 except Aborted as error:
                     retry = retries.prepare_retry(attempt, error)
                 finally:
-                    attempt.rollback()
+                    self._end(attempt)
                 await self._runner.run(retry)
         finally:
             if retries.is_queued:

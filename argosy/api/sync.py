@@ -150,6 +150,21 @@ class Transaction(TransactionBase, KeyValueBase):
     def _atomically(self, function: Callable[["Transaction"], T]) -> T:
         return function(self)
 
+    @overload
+    def get(self, key: BytesOrStr, *, for_update: bool = False) -> bytes | None: ...
+
+    @overload
+    def get(self, key: BytesOrStr, default: T, *, for_update: bool = False) -> bytes | T: ...
+
+    def get(self, key: BytesOrStr, default: Any = None, *, for_update: bool = False) -> Any:
+        """Return the value of `key`, or `default` if the key does not exist.
+
+        With `for_update`, first wait for an exclusive lock on the key, which lasts until the transaction ends, and
+        return the newest value. That raises `LockTimeout` after the database's timeout, or `Deadlock`.
+        """
+        value = self._runner.run(self._get_for_update(key) if for_update else self._txn.get(as_bytes(key)))
+        return default if value is None else value
+
     def delete_range(
         self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
     ) -> int:
@@ -318,7 +333,13 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
             yield Transaction(attempt, self._runner)
             self._runner.run(attempt.commit(find_conflict=True))
         finally:
-            attempt.rollback()
+            self._end(attempt)
+
+    def _end(self, attempt: KvTransaction) -> None:
+        attempt.rollback()
+        if attempt.has_locks:
+            with suppress(NodeError):  # A closed database must not hide the application's own exception.
+                self._runner.run(attempt.release_locks())
 
     @contextmanager
     def snapshot(self, at: int | None = None, *, staleness: float = 0.0) -> Iterator[Transaction]:
@@ -368,7 +389,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
                 except Aborted as error:
                     retry = retries.prepare_retry(attempt, error)
                 finally:
-                    attempt.rollback()
+                    self._end(attempt)
                 self._runner.run(retry)
         finally:
             if retries.is_queued:

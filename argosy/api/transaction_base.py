@@ -32,6 +32,11 @@ class TransactionBase:
     def _read_txn(self) -> KvTransaction:
         return self._txn
 
+    def _get_for_update(self, key: BytesOrStr) -> Coro[bytes | None]:
+        from argosy.txn.client.locks.user_keys import get_for_update
+
+        return get_for_update(self._txn, as_bytes(key))
+
     @property
     def timestamp(self) -> int:
         """The snapshot timestamp, or the commit timestamp once writes are committed. It is 0 before the first read.

@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from typing import Any
 
 import argosy.ranges.state.unsafe_recovery
+import argosy.txn.requests.check
 import argosy.txn.requests.etcd
-import argosy.txn.requests.export  # noqa: F401  (these register the requests of the etcd gateway and of backups)
+import argosy.txn.requests.export  # noqa: F401  (these register the requests for locks, etcd's API and backups)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority
@@ -31,7 +32,7 @@ from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
-from argosy.txn.contention.endpoint import TurnEndpoint
+from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.safe_point import SafePointTracker
@@ -126,7 +127,8 @@ def build_store(
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services}
     sources = MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds)
-    services |= TurnEndpoint(lambda: store).services() | MonitoringEndpoint(lambda: store, sources).services()
+    services |= LockEndpoint(lambda: store, router.range_cache.nodes).services()
+    services |= MonitoringEndpoint(lambda: store, sources).services()
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
     hooks = _store_hooks(lambda: store, router, make_machine, services, versions or VersionGate())
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)

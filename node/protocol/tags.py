@@ -296,3 +296,23 @@ class Tag:
     EXACT_COMMIT: Final = 542
     EXACT_COMMIT_REQUEST: Final = 543
     PAUSE_WRITES: Final = 544
+
+    # txn/requests/check.py, and its reply
+    CHECK_KEYS: Final = 570
+    KEYS_CHECKED: Final = 571
+
+    # txn/contention/lock_messages.py
+    LOCK_KEYS: Final = 572
+    KEYS_LOCKED: Final = 573
+    LOCK_BLOCKED: Final = 574
+    UNLOCK_KEYS: Final = 575
+    RENEW_LOCKS: Final = 576
+    LOCKS_RENEWED: Final = 577
+    HELD_LOCK: Final = 578
+    TAKE_OVER_LOCKS: Final = 579
+    LOCKS_HANDED_OVER: Final = 580
+    LIST_LOCKS: Final = 581
+    LISTED_LOCK: Final = 582
+    LOCKS_LISTED: Final = 583
+    REPORT_WAIT: Final = 584
+    DEADLOCKED: Final = 585

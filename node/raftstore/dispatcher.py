@@ -188,7 +188,7 @@ class Dispatcher(DispatchQueues):
         kind = message.kind
         replica = store.replicas.by_group.get(request.group_id)
         if replica is None:
-            store.reply(request, self._no_replica_reply(request))
+            store.reply(request, self.no_replica_reply(request))
             return
         if (
             kind is not None
@@ -208,7 +208,7 @@ class Dispatcher(DispatchQueues):
         else:
             replica.handle_request(request)
 
-    def _no_replica_reply(self, request: Request) -> GroupNotFound | NotLeader:
+    def no_replica_reply(self, request: Request) -> GroupNotFound | NotLeader:
         """Return the reply for a group that has no replica on this node.
 
         Every node knows the members of the placement driver, and redirects to one of them. It does not know where other

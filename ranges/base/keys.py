@@ -17,6 +17,7 @@ USER_SPACE: Final = b"\x10"
 SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
 ETCD_SPACE: Final = b"\x40"
+LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
 # The display names of the key spaces.
 SPACE_NAMES: Final = {
     SYSTEM_SPACE[0]: "system",

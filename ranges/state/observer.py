@@ -1,17 +1,23 @@
 """The interfaces through which a higher layer follows or delays the writes of a range on its leader."""
 
-from argosy.node.protocol.state_machine import Wait
+from collections.abc import Sequence
+
+from argosy.node.protocol.state_machine import Answer, Wait
+
+KeyWrite = tuple[bytes, bytes | None] | tuple[bytes, bytes | None, bool]  # a key, and its value or None for a delete
 
 
 class WriteGate:
-    """A listener for the commits of transactions on one key, which `RangeLeaderState.write_gates` may hold."""
+    """A listener for the writes of a range, which `RangeLeaderState.write_gate` may hold."""
 
-    def delay_write(self, priority: int, waited_seconds: float) -> Wait | None:
-        """Return how a transaction's write must wait before it is admitted, or None."""
+    def delay(
+        self, writes: Sequence[KeyWrite], priority: int, arrived_at: float, patience: float
+    ) -> Wait | Answer | None:
+        """Return how writes must wait before they are admitted, or a refusal after `patience` seconds, or None."""
         raise NotImplementedError
 
-    def on_written(self, priority: int) -> None:
-        """Note that a transaction's version or intent was applied. This must not change any row."""
+    def on_written(self, writes: Sequence[KeyWrite], priority: int) -> None:
+        """Note that a transaction's versions or intents were applied. This must not change any row."""
         raise NotImplementedError
 
 

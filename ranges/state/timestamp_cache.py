@@ -96,8 +96,8 @@ class RangeLeaderState:
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
     - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
     - `ttl_leases` holds the deadlines of the TTL leases in the range (`txn/leases/table.py`), or None.
-    - `write_gates` holds the queues on contended keys (`txn/contention/key_queue.py`), or None if there are none.
-    - `write_pauses` holds the spans whose writes are delayed (`txn/evaluation/turns.py`), or None.
+    - `write_gate` is None until a lock or a turn is requested in the range (`txn/contention/range_gate.py`).
+    - `write_pauses` holds the spans whose writes are delayed (`txn/evaluation/pauses.py`), or None.
     """
 
     __slots__ = (
@@ -111,7 +111,7 @@ class RangeLeaderState:
         "previous_term",
         "term",
         "ttl_leases",
-        "write_gates",
+        "write_gate",
         "write_pauses",
         "writes_enabled",
     )
@@ -122,7 +122,7 @@ class RangeLeaderState:
         self.merge_entries_in_flight = 0
         self.writes_enabled = False
         self.ttl_leases: object = None
-        self.write_gates: dict[bytes, WriteGate] | None = None
+        self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry
         self.in_flight: dict[bytes, list[int]] = {}
         # Used as a set. An empty set takes four times as much memory, and every range has one.

@@ -8,6 +8,7 @@ from argosy.node.base.permissions import KeyAccess
 from argosy.ranges.base.keys import (
     COORDINATION_SPACE,
     ETCD_SPACE,
+    LOCK_MARKS,
     MAX_KEY,
     SQL_SPACE,
     USER_SPACE,
@@ -91,7 +92,7 @@ def _spans_of(grant: Grant) -> list[Span]:
     if grant.scope == "sql":
         return [_prefix_span(SQL_SPACE), _prefix_span(COORDINATION_SPACE + kind_prefix(LOCK) + ADVISORY_LOCKS.encode())]
     kinds = () if NAME_END in grant.prefix else KINDS
-    spaces = [USER_SPACE, ETCD_SPACE, *[COORDINATION_SPACE + kind_prefix(kind) for kind in kinds]]
+    spaces = [USER_SPACE, LOCK_MARKS, ETCD_SPACE, *[COORDINATION_SPACE + kind_prefix(kind) for kind in kinds]]
     return [_prefix_span(space + grant.prefix) for space in spaces] + [_mappings_span(grant.prefix)]
 
 

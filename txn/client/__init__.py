@@ -8,6 +8,8 @@
 - `savepoint`: the undo log of the write buffer.
 - `keyspace`: key prefixes, and the size limits of keys and values.
 - `commit`: commits, single-key writes and unknown outcomes.
+- `locks`: the locks that a transaction waits for, renews and releases.
+- `revalidation`: moves to a newer snapshot, and the commit of a transaction with locks or several snapshots.
 - `retries`: the retry loop of aborted transactions, and its turns on contended keys.
 - `reads`: snapshot timestamps, follower reads, and scans that read ahead.
 - `cluster_version`: the query for the cluster version, which gates new stored bytes.

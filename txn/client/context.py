@@ -1,12 +1,13 @@
 """The hooks through which higher packages extend a connection and its transactions."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
 
 if TYPE_CHECKING:
     from argosy.txn.client.transaction import KvTransaction
+    from argosy.txn.client.txn_state import ReadSet
 
 
 def _do_nothing() -> None:
@@ -54,4 +55,21 @@ class CommitGuard:
 
     def explain_abort(self, fresh: "KvTransaction") -> Coro[None]:
         """Raise an exception in place of Aborted if the condition no longer holds in `fresh`, a new transaction."""
+        raise NotImplementedError
+
+
+class Revalidation:
+    """The dependencies of a transaction that its read set does not express (rule N9).
+
+    `key` is a range key whose change alone need not abort the transaction, such as the version of SQL's catalog.
+    """
+
+    key = b""
+
+    def read(self, transaction: "KvTransaction", earlier: "Sequence[ReadSet]") -> Coro[None]:
+        """Read `key` at a new snapshot. Raises Aborted if its change matters to the `earlier` reads or the writes."""
+        raise NotImplementedError
+
+    def recheck(self, transaction: "KvTransaction") -> Coro[None]:
+        """Repeat the checks of a READ COMMITTED transaction at the snapshot of its commit. Raises Aborted."""
         raise NotImplementedError

@@ -314,6 +314,8 @@ class KvDatabase:
                     return result
                 except Aborted as error:
                     aborted = error
+                finally:
+                    transaction.rollback()
                 yield from retries.prepare_retry(transaction, aborted)
         except Exception:
             yield from retries.leave_queues()

@@ -13,9 +13,10 @@ class Savepoint:
     form a stack through `parent`, and only the newest one records.
     """
 
-    __slots__ = ("_size", "_undo_log", "parent")
+    __slots__ = ("_size", "_undo_log", "lock_position", "parent")
 
-    def __init__(self, size: int, parent: "Savepoint | None") -> None:
+    def __init__(self, size: int, parent: "Savepoint | None", lock_position: int = 0) -> None:
+        self.lock_position = lock_position
         self.parent = parent
         self._size = size
         self._undo_log: dict[bytes, Any] = {}

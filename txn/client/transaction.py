@@ -14,12 +14,13 @@ from sortedcontainers import SortedDict
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.routing.range_cache import key_before
-from argosy.txn.client.commit.committer import CommitSet, TxnCommitter, coalesce_spans
+from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter, coalesce_spans
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.reads.count import SpanCount
+from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
 from argosy.txn.client.savepoint import Savepoint
-from argosy.txn.client.txn_state import NO_WRITES, TxnState
+from argosy.txn.client.txn_state import NO_WRITES, ReadSet, TxnState
 from argosy.txn.protocol.config import (
     TRANSACTION_BYTES_MAX,
     TRANSACTION_KEYS_MAX,
@@ -143,8 +144,18 @@ class KvTransaction:
         return bool(self._state.writes) or self._state.fresh_commit
 
     def rollback(self) -> None:
-        """End the transaction. Writes are only buffered, so there is nothing to undo in the cluster."""
+        """End the transaction without a request. Any locks stay for another second, or until `release_locks`."""
         self._state.finished = True
+
+    @property
+    def has_locks(self) -> bool:
+        """Whether the transaction has asked for a lock."""
+        return self._state.locks is not None
+
+    def release_locks(self) -> Coro[None]:
+        """Release the locks that the transaction no longer wants, which are all of them once it has ended."""
+        if self._state.locks is not None:
+            yield from self._state.locks.release_unwanted()
 
     def with_savepoint(self, body: Coro[T]) -> Coro[T]:
         """Run `body`, and undo its writes if it raises. Its reads stay in the read set."""
@@ -160,12 +171,15 @@ class KvTransaction:
     def open_savepoint(self) -> Savepoint:
         """Push a savepoint onto the transaction's stack and return it."""
         state = self._state
-        savepoint = state.savepoint = Savepoint(state.write_bytes, state.savepoint)
+        lock_position = 0 if state.locks is None else state.locks.position
+        savepoint = state.savepoint = Savepoint(state.write_bytes, state.savepoint, lock_position)
         return savepoint
 
     def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
-        """Undo the writes since `savepoint`, and remove all later savepoints. The reads stay in the read set."""
+        """Undo the writes and locks since `savepoint`, and remove all later savepoints. The read set stays."""
         state = self._state
+        if state.locks is not None:
+            state.locks.restore(savepoint.lock_position)
         while state.savepoint is not None:
             state.write_bytes = state.savepoint.restore(self._mutable_writes())
             if state.savepoint is savepoint:
@@ -424,6 +438,13 @@ class KvTransaction:
             return (yield from self._commit_guarded(find_conflict))
         if state.commit_hook is not None:
             yield from state.commit_hook.before_commit(self)
+        if (state.locks is not None or state.revalidation is not None) and self.has_writes:
+            return (yield from commit_revalidating(self, find_conflict))
+        return (yield from self.commit_once(find_conflict))
+
+    def commit_once(self, find_conflict: bool) -> Coro[int]:
+        """Commit the write buffer with the read set of the present snapshot. Only `commit` leads here."""
+        state = self._state
         state.finished = True
         if state.write_bytes > WRITE_SET_KEY_BYTES_MAX and sum(map(len, state.writes)) > WRITE_SET_KEY_BYTES_MAX:
             raise BadInput(
@@ -432,26 +453,33 @@ class KvTransaction:
         if not state.writes and not state.fresh_commit:
             return state.start_ts
         yield from self.ensure_start_ts()
-        commit_set = self._commit_set(tuple(sorted(state.writes.items())), find_conflict)
+        reads = ReadSet(state.start_ts, state.reads, state.spans, state.scanned_rows)
+        commit_set = self._commit_set(reads, tuple(sorted(state.writes.items())), find_conflict)
         commit = self._committer.commit_fresh if state.fresh_commit else self._committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
 
-    def _commit_set(self, writes: tuple[tuple[bytes, bytes | None], ...], find_conflict: bool) -> CommitSet:
-        state = self._state
-        reads, spans, rows = state.reads, state.spans, state.scanned_rows
-        if len(reads) > TRANSACTION_KEYS_MAX:
-            spans, rows = spans + [(key, key + b"\x00") for key in reads], rows + len(reads)
-            reads = {}
-        coalesced = coalesce_spans(spans) if spans else ()
-        return CommitSet(state.start_ts, state.priority, tuple(sorted(reads)), coalesced, writes, rows, find_conflict)
+    def _commit_set(self, reads: ReadSet, writes: tuple[KeyWrite, ...], find_conflict: bool) -> CommitSet:
+        (start_ts, keys, spans, rows), state = reads, self._state
+        if len(keys) > TRANSACTION_KEYS_MAX:
+            spans, rows = spans + [(key, key + b"\x00") for key in keys], rows + len(keys)
+            keys = {}
+        coalesced, waits = coalesce_spans(spans) if spans else (), state.waits_for_locks
+        return CommitSet(start_ts, state.priority, tuple(sorted(keys)), coalesced, writes, rows, find_conflict, waits)
+
+    def validate(self, reads: ReadSet) -> Coro[None]:
+        """Raise Aborted unless what was read at an earlier snapshot is unchanged at the present one."""
+        commit_set = self._commit_set(reads, (), False)
+        commit_set.min_commit_ts = self._state.start_ts
+        return self._committer.validate_reads(commit_set, self._state.timeout + commit_set.refresh_seconds)
 
     def refresh(self) -> Coro[None]:
         """Move the snapshot to the present. Raises Aborted if anything in the read set has changed (rule C8)."""
-        state = self._state
         self._reserve(0, 0)  # This rejects a snapshot, which has no read set.
-        if state.start_ts:
-            state.move_snapshot((yield from self._committer.commit_fresh(self._commit_set((), False), state.timeout)))
+        if self._state.is_read_committed:
+            next_snapshot(self, ALL_KEYS)
+        elif self._state.start_ts:
+            yield from move_to_present(self)
 
     def _commit_guarded(self, find_conflict: bool) -> Coro[int]:
         guards = self._state.guards

@@ -5,7 +5,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Protocol, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.protocol.messages import Refused
@@ -15,7 +15,7 @@ from argosy.ranges.routing.batching import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
 from argosy.txn.client.commit.committer import coalesce_spans, read_error
-from argosy.txn.client.context import CommitGuard, CommitHook
+from argosy.txn.client.context import CommitGuard, CommitHook, Revalidation
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
@@ -31,6 +31,8 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.read import ReadRequest
 
 if TYPE_CHECKING:
+    from argosy.txn.client.locks.held import HeldLocks
+    from argosy.txn.client.locks.locker import Locker
     from argosy.txn.client.reads.read_ahead import ReadAhead
 
 # The write buffer shared by all transactions that have not written yet. Most transactions only read.
@@ -40,6 +42,26 @@ OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the sam
 
 BeforeSnapshot = Callable[[bytes | None], Coro[ReadResponse | None]]
 ScanKey = tuple[bytes, bytes, bool, bool]  # the remaining span, and whether the scan is reverse and versioned
+
+
+class ReadSet(NamedTuple):
+    """The keys and spans that were read at `ts`, and the number of rows in those spans."""
+
+    ts: int
+    keys: dict[bytes, None]
+    spans: list[tuple[bytes, bytes]]
+    rows: int = 0
+
+    def without(self, key: bytes) -> "ReadSet":
+        """Return the read set without one of its keys."""
+        return ReadSet(self.ts, {each: None for each in self.keys if each != key}, self.spans, self.rows)
+
+    def under(self, prefixes: tuple[bytes, ...]) -> "ReadSet":
+        """Return the keys and spans that start with one of `prefixes`."""
+        if not prefixes:
+            return ReadSet(self.ts, {}, [])
+        keys = {key: None for key in self.keys if key.startswith(prefixes)}
+        return ReadSet(self.ts, keys, [span for span in self.spans if span[0].startswith(prefixes)], self.rows)
 
 
 class SendQuery(Protocol):
@@ -67,6 +89,8 @@ class TxnState:
     8. `before_snapshot` runs once, before anything assigns `start_ts`. It is given the key if the first read is of one
        key, and may return the reply to that read.
     9. `scans` holds the latest scans that may continue, by the arguments of their next page.
+    10. A transaction that `is_read_committed` takes many snapshots. `earlier_reads` holds what it has read at former
+        ones and still depends on. Its commit checks those, its `locks` and its `revalidation` (rule N7).
     """
 
     def __init__(
@@ -88,6 +112,11 @@ class TxnState:
         self.savepoint: Savepoint | None = None  # set while `KvTransaction.with_savepoint` runs
         self.commit_hook: CommitHook | None = None
         self.guards: tuple[CommitGuard, ...] = ()
+        self.locker: Locker | None = None
+        self.locks: HeldLocks | None = None
+        self.revalidation: Revalidation | None = None
+        self.is_read_committed = False
+        self.earlier_reads: tuple[ReadSet, ...] = ()
         self.reads: dict[bytes, None] = {}
         self.spans: list[tuple[bytes, bytes]] = []
         self.scanned_rows = 0  # the number of rows found in `spans`
@@ -101,6 +130,11 @@ class TxnState:
         self._router = router
         self._prefetched: dict[bytes, bytes | None] = {}
         self._coalesced_count = 0  # the length of `spans` after it was last coalesced
+
+    @property
+    def waits_for_locks(self) -> bool:
+        """Whether a commit that meets another transaction's lock joins the queue for it (rule N3)."""
+        return self.locks is not None or (self.locker is not None and self.locker.is_firm)
 
     def require_open(self) -> None:
         """Raise BadInput if the transaction has ended."""
@@ -212,6 +246,18 @@ class TxnState:
             self.spans = list(coalesce_spans(self.spans))
             self._coalesced_count = len(self.spans)
 
+    def take_reads(self) -> ReadSet:
+        """Empty the read set, and return what it held."""
+        reads = ReadSet(self.start_ts, self.reads, self.spans, self.scanned_rows)
+        self.reads, self.spans, self.scanned_rows, self._coalesced_count = {}, [], 0, 0
+        return reads
+
+    def add_reads(self, reads: ReadSet) -> None:
+        """Add keys and spans that are known to be unchanged at `start_ts` to the read set."""
+        self.reads.update(reads.keys)
+        self.spans += reads.spans
+        self.scanned_rows += reads.rows
+
     def continue_scan(self, ahead: "ReadAhead | None", scan: ScanKey, rows_left: int | None) -> Coro[None]:
         """Remember a scan that may continue, and let it read ahead. `ahead` is None after its first page."""
         first, last, reverse, versioned = scan
@@ -237,7 +283,7 @@ class TxnState:
             self._accept_read_ts(ts)
 
     def move_snapshot(self, start_ts: int) -> None:
-        """Read at a later timestamp from now on, and discard what was fetched early. The read set must hold there."""
+        """Read at another timestamp from now on, or at a fresh one for 0. The read set must hold there."""
         self.start_ts = self.timestamp = start_ts
         self._prefetched = {}
         for ahead in (self.scans or {}).values():

@@ -1,11 +1,15 @@
-"""The queues in which transactions wait for their turn on a contended key (rules Q1 to Q5).
+"""The locks on keys and prefixes (rules N1 to N6), and the turns on contended keys (rules Q1 to Q5).
 
-The queues are advisory. They decide when a transaction runs, never whether it may commit. The client's side is in
-`txn/client/retries/`.
+Both live in one table in a node's memory. They decide when a transaction runs, never whether it may commit. The
+client's side is in `txn/client/locks/` and `txn/client/retries/`.
 
-- `messages`: the requests and replies, and their limits.
-- `key_queue`: the queue of one key.
-- `service`: a node's queues, and the requests that wait in them.
+- `modes`: the modes of locks, and their conflicts.
+- `messages`, `lock_messages`: the requests and replies for turns and for locks, and their limits.
+- `lock_table`: the holders and waiters of each key.
+- `range_gate`: the delay of a range's commits by that table.
+- `handover`: the passing of locks to a range's new leader.
+- `wait_graph`: the detection of deadlocks.
+- `service`: the handlers of all requests.
 - `endpoint`: the registration of that service, which loads it on first use.
 - `ranking`: a node's most contended keys.
 """

@@ -1,13 +1,35 @@
-"""A node's queues on contended keys, and the requests that wait in them (rules Q2, Q3 and Q5)."""
+"""The requests for a node's locks and turns (rules N2 to N6, Q2, Q3 and Q5)."""
 
-from typing import Any, Final
+from collections.abc import Callable, Sequence
+from itertools import islice
+from typing import Final
 
-from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep, Wait
+from argosy.node.base.codec import Message
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Spawn, Wait
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.contention.key_queue import KeyQueue, Waiter
+from argosy.txn.contention import handover
+from argosy.txn.contention.lock_messages import (
+    BLOCKERS_MAX,
+    LOCK_SECONDS,
+    SKIPPED,
+    Deadlocked,
+    KeysLocked,
+    ListLocks,
+    LockBlocked,
+    LockKeys,
+    LocksHandedOver,
+    LocksRenewed,
+    RenewLocks,
+    ReportWait,
+    TakeOverLocks,
+    UnlockKeys,
+    party_of,
+)
+from argosy.txn.contention.lock_table import LockTable, Owner, Waiter
 from argosy.txn.contention.messages import (
     POLL_SECONDS,
     AwaitTurn,
@@ -16,94 +38,66 @@ from argosy.txn.contention.messages import (
     GetContendedKeys,
     TurnResponse,
 )
+from argosy.txn.contention.modes import PREFIX_MODES, TURN
+from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
-from argosy.txn.protocol.replies import ReadResponse
+from argosy.txn.contention.wait_graph import WaitGraph
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.replies import KeysChecked, ReadResponse
+from argosy.txn.requests.check import CheckKeys
 from argosy.txn.requests.read import ReadRequest
 
-QUEUES_MAX: Final = 1_024  # per node
-WAITERS_MAX: Final = 8_192  # per node
-SWEEP_SECONDS: Final = 0.05  # the interval between checks for expired turns and for queues of lost ranges
-READ_SECONDS: Final = 0.1  # A slower read, such as one that meets an intent, is left to the client.
-AT_LIMIT: Final = Refused("too many transactions wait for keys on this node", retryable=True)
+# The limits of one node. A lock takes about 600 bytes.
+LOCKS_MAX: Final = 4 * TRANSACTION_KEYS_MAX
+PREFIXES_MAX: Final = 1_024
+OWNERS_MAX: Final = 16_384
+WAITERS_MAX: Final = 8_192
+SWEEP_SECONDS: Final = 0.05  # the interval between checks for expired owners and for waiters of lost ranges
+READ_SECONDS: Final = 0.1  # A slower read for a turn, such as one that meets an intent, is left to the client.
+AT_LIMIT: Final = Refused("too many transactions hold or wait for locks on this node", retryable=True)
 NOT_YET: Final = TurnResponse(False, True, None)
 
 
-class _LeaderQueue:
-    """A queue, which is valid for one term and one range version of its range's leader."""
+class LockService:
+    """The lock table of one node. `_sweep` runs exactly while it has owners.
 
-    def __init__(self, queue: KeyQueue, machine: RangeStateMachine) -> None:
-        self.queue, self._machine = queue, machine
-        self._leader_state, self._range_version = machine.active_leader_state, machine.range_version
-        if self._leader_state.write_gates is None:
-            self._leader_state.write_gates = {}
-        self._leader_state.write_gates[queue.key] = queue
+    No request confirms the leadership before it locks, because the locks of a deposed leader do no harm.
+    """
 
-    def is_led_by(self, machine: RangeStateMachine) -> bool:
-        return machine.leader_state is self._leader_state and machine.range_version == self._range_version
-
-    def is_in_use(self) -> bool:
-        return self.queue.holder is not None and self.is_led_by(self._machine)
-
-    def close(self) -> None:
-        self.queue.dissolve()
-        gates = self._leader_state.write_gates
-        assert gates is not None, "an open queue must be among the write gates of its range"
-        del gates[self.queue.key]
-        self._leader_state.write_gates = gates or None
-
-
-class TurnService:
-    """The queues of one node. `_sweep` runs exactly while there are any."""
-
-    def __init__(self, store: Store) -> None:
-        self.queues: dict[bytes, _LeaderQueue] = {}
-        self.waiting = 0  # the requests that wait in all queues
+    def __init__(self, store: Store, nodes: Callable[[], Sequence[int]]) -> None:
+        self.table = LockTable()
+        self.waiting: dict[Waiter, RangeGate] = {}
         self.ranking = ContentionRanking()
-        self._store = store
+        self._store, self._nodes = store, nodes
+        self._graph = WaitGraph()
         self._is_sweeping = False
 
-    def serve(self, request: Request) -> Coro[Any]:
-        """Serve an AwaitTurn, EndTurn or GetContendedKeys."""
-        message = request.message
+    def serve(self, request: Request) -> Coro[Message]:
+        """Serve any request of `txn/contention/endpoint.py`."""
+        message, table, now = request.message, self.table, self._store.now
         if isinstance(message, AwaitTurn):
             return (yield from self._await_turn(request, message))
+        if isinstance(message, LockKeys | UnlockKeys | RenewLocks):
+            return (yield from self._serve_range(request, message))
         if isinstance(message, EndTurn):
-            if message.key in self.queues:
-                self.queues[message.key].queue.leave((message.priority, message.waiter_id))
+            if owner := table.owners.get(message.waiter_id + message.key):
+                table.remove(owner, now)
             return Done()
-        assert isinstance(message, GetContendedKeys), f"unexpected request for the turn service: {message!r}"
-        lengths = {key: len(each.queue.waiters) for key, each in self.queues.items()}
-        return ContendedKeysResponse(self.ranking.top(message.limit, self._store.now, lengths))
+        if isinstance(message, TakeOverLocks):
+            self._expire()  # The waiters of the lost range must not get the locks that are handed over.
+            replica = self._store.replicas.by_group.get(message.group_id)
+            is_leader = replica is not None and not replica.is_follower  # The sender was deposed.
+            return LocksHandedOver((), False) if is_leader else handover.hand_over(table, message, now)
+        if isinstance(message, ReportWait):
+            return self._report_wait(request, message)
+        if isinstance(message, ListLocks):
+            return handover.list_locks(table, message)
+        assert isinstance(message, GetContendedKeys), f"unexpected request for the lock service: {message!r}"
+        lengths = {each.key: len(table.queues[each.key].waiters) for each in self.waiting if not each.signal.is_set}
+        return ContendedKeysResponse(self.ranking.top(message.limit, now, lengths))
 
-    def _await_turn(self, request: Request, message: AwaitTurn) -> Coro[Any]:
-        store, queue = self._store, self._find_queue(request, message.key)
-        if not isinstance(queue, KeyQueue):
-            return queue
-        waiter, joined_at = Waiter(message, request.conn_id), store.now
-        queue.join(waiter)
-        must_wait = not waiter.granted
-        if must_wait:
-            if store.admission.total:
-                store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
-            self.waiting += 1
-            yield from Wait(waiter.signal, POLL_SECONDS)
-            self.waiting -= 1
-            queue.expire()
-            queue.withdraw(waiter)
-        self.ranking.record(message.key, int(waiter.granted), store.now - joined_at, store.now)
-        if not waiter.granted:
-            return NOT_YET
-        reply = None
-        if message.read:
-            read = ReadRequest((message.key,), 0)
-            reply = yield Send(LOCAL_NODE, request.group_id, request.range_version, read, READ_SECONDS)
-        return TurnResponse(True, must_wait or bool(queue.waiters), reply if type(reply) is ReadResponse else None)
-
-    def _find_queue(self, request: Request, key: bytes) -> Any:
-        """Return the key's queue, which is created if necessary, or the reply to a request that cannot join it.
-
-        The leadership is not confirmed, because the queue of a deposed leader does no harm.
-        """
+    def _find_gate(self, request: Request, key: bytes) -> RangeGate | Message:
+        """Return the gate of the request's range, or the reply if this node does not lead that range."""
         replica = self._store.replicas.by_group.get(request.group_id)
         if replica is None:
             return GroupNotFound(request.group_id)
@@ -111,30 +105,171 @@ class TurnService:
         if replica.is_follower:
             return replica.not_leader_reply()
         if not isinstance(machine, RangeStateMachine):
-            return Refused("a request for a turn must be sent to a range")
+            return Refused("a request for a lock or a turn must be sent to a range")
         if machine.leader_state is None:
             return Busy("the range's leader is still catching up")
-        if request.range_version != machine.range_version or not machine.start <= key < machine.end:
+        is_routed = request.range_version == machine.range_version and machine.start <= key < machine.end
+        if not is_routed or machine.frozen_merge_id:
             return machine.routing_error(request.range_version)
-        if key in self.queues and not self.queues[key].is_led_by(machine):
-            self.queues.pop(key).close()
-        if self.waiting >= WAITERS_MAX or (key not in self.queues and len(self.queues) >= QUEUES_MAX):
-            return AT_LIMIT
-        if key not in self.queues:
-            self.queues[key] = _LeaderQueue(KeyQueue(key, self._now, self._store.dispatcher.is_closed), machine)
-            if not self._is_sweeping:
-                self._is_sweeping = True
-                self._store.start_task(self._sweep())
-        return self.queues[key].queue
+        gate = machine.leader_state.write_gate
+        return gate if isinstance(gate, RangeGate) and gate.is_current else RangeGate(self.table, machine, self._now)
 
     def _now(self) -> float:
         return self._store.now
 
+    def _admit(self, request: Request, owner_id: bytes, priority: int, key_count: int) -> Owner | None:
+        """Return the owner of a request, or None if the node is at one of its limits."""
+        table = self.table
+        is_full = len(table.queues) + key_count > LOCKS_MAX or len(self.waiting) >= WAITERS_MAX
+        if is_full or (owner_id not in table.owners and len(table.owners) >= OWNERS_MAX):
+            return None
+        owner = table.owner(owner_id, priority)
+        owner.conn_id = request.conn_id
+        self._start_sweep()
+        return owner
+
+    def _wait(self, request: Request, gate: RangeGate, waiter: Waiter, seconds: float) -> Coro[None]:
+        """Wait in a queue until the lock is granted, the range is lost, or `seconds` have passed."""
+        store, joined_at = self._store, self._store.now
+        self.table.enqueue(waiter)
+        if store.admission.total:
+            store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
+        self.waiting[waiter] = gate
+        if not (yield from Wait(waiter.signal, seconds)) and waiter.modes == TURN:
+            self._expire()
+        del self.waiting[waiter]
+        self.table.withdraw(waiter)
+        self.ranking.record(waiter.key, int(waiter.granted), store.now - joined_at, store.now)
+
+    def _start_sweep(self) -> None:
+        if not self._is_sweeping:
+            self._is_sweeping = True
+            self._store.start_task(self._sweep())
+
     def _sweep(self) -> Coro[None]:
-        while self.queues:
+        while self.table.owners:
             yield Sleep(SWEEP_SECONDS)
-            for key, each in list(self.queues.items()):
-                each.queue.expire()
-                if not each.is_in_use():
-                    self.queues.pop(key).close()
+            self._expire()
         self._is_sweeping = False
+
+    def _expire(self) -> None:
+        for waiter, gate in self.waiting.items():
+            if not gate.is_current:
+                self.table.withdraw(waiter)
+        is_closed = self._store.dispatcher.is_closed
+        self.table.expire([each for each in self.table.owners.values() if is_closed(each.conn_id)], self._store.now)
+
+    # -- Turns -------------------------------------------------------------------------------------------------------
+
+    def _await_turn(self, request: Request, message: AwaitTurn) -> Coro[Message]:
+        key, gate = message.key, self._find_gate(request, message.key)
+        if not isinstance(gate, RangeGate):
+            return gate
+        owner = self._admit(request, message.waiter_id + key, message.priority, 1)
+        if owner is None:
+            return AT_LIMIT
+        owner.priority, owner.write_delay = message.priority, BRIEF_DELAY_SECONDS if message.protect else 0.0
+        must_wait = not self.table.try_lock(owner, key, TURN)
+        if must_wait:
+            waiter = Waiter(owner, key, TURN, message.priority, float(message.seconds))
+            yield from self._wait(request, gate, waiter, POLL_SECONDS)
+            if not waiter.granted:
+                return NOT_YET
+        else:
+            owner.expires_at = self._store.now + message.seconds
+            self.ranking.record(key, 1, 0.0, self._store.now)
+        reply = None
+        if message.read:
+            reply = yield Send(
+                LOCAL_NODE, request.group_id, request.range_version, ReadRequest((key,), 0), READ_SECONDS
+            )
+        queue = self.table.queues.get(key)
+        is_contended = must_wait or (queue is not None and bool(queue.waiters))
+        return TurnResponse(True, is_contended, reply if type(reply) is ReadResponse else None)
+
+    # -- Locks -------------------------------------------------------------------------------------------------------
+
+    def _serve_range(self, request: Request, message: LockKeys | UnlockKeys | RenewLocks) -> Coro[Message]:
+        """Serve a request for locks once this node has all locks of the range."""
+        gate = self._find_gate(request, message.at)
+        if not isinstance(gate, RangeGate):
+            return gate
+        if gate.taken_over is None:
+            gate.taken_over = Signal()
+            yield Spawn(self._take_over(gate.machine, gate.taken_over))
+        if not gate.taken_over.is_set and not ((yield from Wait(gate.taken_over, POLL_SECONDS)) and gate.is_current):
+            return Busy("the range's leader is taking over the locks of the previous one")
+        if isinstance(message, LockKeys):
+            return (yield from self._lock(request, gate, message))
+        owner, now = self.table.owners.get(message.owner_id), self._store.now
+        if isinstance(message, RenewLocks):
+            if owner is None:
+                return LocksRenewed(0)
+            owner.conn_id, owner.expires_at = request.conn_id, now + LOCK_SECONDS
+            return LocksRenewed(len(list(handover.locks_in_span(owner, gate.machine.start, gate.machine.end))))
+        if owner is not None and message.keys:
+            self.table.release(owner, message.keys, message.kept_modes, now)
+        elif owner is not None:
+            self.table.remove(owner, now)
+        return Done()
+
+    def _take_over(self, machine: RangeStateMachine, done: Signal) -> Coro[None]:
+        store = self._store
+        others = [each for each in self._nodes() if each != store.identity.node]
+        reachable = [each for each in others if store.outbox.is_reachable(each, store.now)]
+        handover.install(self.table, (yield from handover.ask_for_locks(machine, reachable)), store.now)
+        self._start_sweep()
+        done.set()
+
+    def _lock(self, request: Request, gate: RangeGate, message: LockKeys) -> Coro[Message]:
+        table, keys, modes, machine = self.table, message.keys, message.modes, gate.machine
+        if modes & PREFIX_MODES:
+            if keys[0] not in table.prefixes and len(table.prefixes) >= PREFIXES_MAX:
+                return AT_LIMIT
+        elif not (machine.start <= min(keys) and max(keys) < machine.end):
+            return machine.routing_error(request.range_version)
+        owner = self._admit(request, message.owner_id, message.priority, len(keys))
+        if owner is None:
+            return AT_LIMIT
+        deadline, waited = self._store.now + message.wait_seconds, False
+        owner.expires_at = self._store.now + LOCK_SECONDS
+        owner.write_delay = FIRM if message.is_firm else BRIEF_DELAY_SECONDS
+        if message.limit:
+            free = (key for key in keys if table.try_lock(owner, key, modes, message.inside))
+            return (yield from self._check(request, message, tuple(islice(free, message.limit)), False))
+        for key in keys:
+            if table.try_lock(owner, key, modes, message.inside):
+                continue
+            waiter, waited = Waiter(owner, key, modes, message.rank, LOCK_SECONDS, message.inside), True
+            if deadline > self._store.now:
+                yield from self._wait(request, gate, waiter, deadline - self._store.now)
+            if not waiter.granted or not gate.is_current or table.owners.get(owner.id) is not owner:
+                blockers = dict.fromkeys(
+                    party_of(each.id) for each in table.blockers(owner, key, modes, message.inside)
+                )
+                return LockBlocked(key, tuple(islice(blockers, BLOCKERS_MAX)))
+        return (yield from self._check(request, message, keys, waited))
+
+    def _check(self, request: Request, message: LockKeys, locked: tuple[bytes, ...], waited: bool) -> Coro[Message]:
+        """Return the reply for the keys that were locked, with their states at a timestamp that is fetched now."""
+        checked = KeysChecked(0, bytes(len(locked)))
+        if locked and message.since_ts:
+            query = CheckKeys(locked, (message.since_ts,) * len(locked), 0)
+            reply: Message | None = yield Send(LOCAL_NODE, request.group_id, request.range_version, query, POLL_SECONDS)
+            if not isinstance(reply, KeysChecked):
+                return reply or Busy("the locked keys could not be read in time")
+            checked = reply
+        if len(locked) == len(message.keys):
+            return KeysLocked(checked.read_ts, checked.states, waited)
+        states = dict(zip(locked, checked.states, strict=True))
+        count = message.keys.index(locked[-1]) + 1 if len(locked) == message.limit else len(message.keys)
+        return KeysLocked(checked.read_ts, bytes([states.get(key, SKIPPED) for key in message.keys[:count]]), waited)
+
+    def _report_wait(self, request: Request, message: ReportWait) -> Message:
+        replica = self._store.replicas.by_group.get(PD_GROUP_ID)
+        if replica is None:
+            return self._store.dispatcher.no_replica_reply(request)
+        if replica.is_follower:
+            return replica.not_leader_reply()
+        cycle = self._graph.report(party_of(message.owner_id), message.wait_id, message.blockers, self._store.now)
+        return Deadlocked(cycle) if cycle else Done()

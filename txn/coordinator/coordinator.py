@@ -54,6 +54,7 @@ from argosy.txn.protocol.replies import (
     TxnAborted,
     TxnRecordResponse,
     TxnStatusResponse,
+    is_lock,
 )
 from argosy.txn.requests.read import CheckTxnStatus, Refresh
 from argosy.txn.requests.resolve import PutTxnRecord
@@ -223,7 +224,7 @@ class TxnCoordinator:
         The range has already waited for the grace period. A transaction aborts if the intent's owner is older and still
         undecided. An owner whose outcome is decided waits for nothing, so waiting for it cannot deadlock.
         """
-        if self._router.now() >= txn.deadline:
+        if self._router.now() >= txn.deadline or is_lock(intent):  # A lock's holder may wait for these intents (N3).
             return True
         if (intent.priority, intent.txn_id) > (txn.priority, txn.txn_id):
             return False

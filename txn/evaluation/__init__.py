@@ -11,5 +11,5 @@ modules that define msgspec structs.
 - `conditional`: conditional puts and adds.
 - `etcd`: the envelope of etcd values, comparisons, and the write of one such key.
 - `intents`: prewrites, waiting for intents, and intent resolution.
-- `turns`: the effects of the queues on contended keys on commits.
+- `pauses`: the delay of commits by the pauses of etcd transactions.
 """

@@ -12,8 +12,9 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
+from argosy.txn.evaluation.pauses import wait_for_pauses
 from argosy.txn.evaluation.put import evaluate_put
-from argosy.txn.evaluation.turns import wait_for_pauses, wait_for_turns
+from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.replies import Committed, ConditionFailed, OnePhaseRejected, StartTsTooOld
 
 # The create revision or 0 for that of this version, the number of puts, the lease, and the revision of the replaced
@@ -65,9 +66,9 @@ def admit_etcd_write(
     request_ts, key, leader_state = request.ts, command.key, machine.active_leader_state
     if command.created_ts <= machine.min_start_ts and machine.min_start_ts:
         return Answer(StartTsTooOld(request_ts))
-    gates = leader_state.write_gates
-    if gates and (wait := wait_for_turns(gates, ((key,),), request_ts, now - request.arrived_at)) is not None:
-        return wait
+    gate = leader_state.write_gate
+    if gate is not None and (delay := gate.delay(((key, b""),), request_ts, request.arrived_at, LOCKED_WRITE_SECONDS)):
+        return delay
     if leader_state.write_pauses and (
         wait := wait_for_pauses(leader_state, ((key,),), request_ts, request.arrived_at, now)
     ):

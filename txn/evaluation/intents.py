@@ -10,7 +10,7 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-from argosy.txn.evaluation.turns import end_turns, wait_for_pauses, wait_for_turns
+from argosy.txn.evaluation.pauses import wait_for_pauses
 from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
 from argosy.txn.protocol.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
 
@@ -62,9 +62,9 @@ def admit_prewrite(
     if machine.min_start_ts >= start_ts:
         return Answer(StartTsTooOld(0))
     leader_state, key_commit_ts = machine.active_leader_state, []
-    gates = leader_state.write_gates
-    if gates and (wait := wait_for_turns(gates, writes, priority, now - request.arrived_at)) is not None:
-        return wait
+    gate = leader_state.write_gate
+    if gate is not None and (delay := gate.delay(writes, priority, request.arrived_at, WAIT_DIE_GRACE_SECONDS)):
+        return delay
     if leader_state.write_pauses and (wait := wait_for_pauses(leader_state, writes, priority, request.arrived_at, now)):
         return wait
     for key, _, _ in writes:
@@ -112,8 +112,8 @@ def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_com
                 reads_in_write_set and is_primary,
             )
             machine.mvcc.put_intent(intent, value)
-    if machine.leader_state is not None and machine.leader_state.write_gates:
-        end_turns(machine.leader_state.write_gates, writes, priority)
+    if machine.leader_state is not None and machine.leader_state.write_gate is not None:
+        machine.leader_state.write_gate.on_written(writes, priority)
     return ApplyResult(tuple(assigned))
 
 

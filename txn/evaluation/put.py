@@ -11,6 +11,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.txn.evaluation.intents import locked_result
+from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
 
 
@@ -21,7 +22,7 @@ def admit_put(
     key: bytes,
     build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
 ) -> Proposal | Answer | Wait:
-    """Admit a put on the leader: check the GC bound (rule F4), wait for any intent, and choose commit_ts.
+    """Admit a put on the leader: check the GC bound (rule F4), wait for any intent or lock, and choose commit_ts.
 
     The request's timestamp serves as both start_ts and min_commit_ts. The GC bound is compared with `created_ts`.
     """
@@ -32,6 +33,9 @@ def admit_put(
     if row is not None:
         return machine.wait_for_intent(decode_intent(key, row))
     leader_state = machine.active_leader_state
+    gate = leader_state.write_gate
+    if gate is not None and (delay := gate.delay(((key, None),), 0, request.arrived_at, LOCKED_WRITE_SECONDS)):
+        return delay
     commit_ts = leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts)
     if not commit_ts:
         return Answer(TimestampPushed())

@@ -13,6 +13,8 @@ TRANSACTION_BYTES_MAX = 64 << 20
 WRITE_SET_KEY_BYTES_MAX = 5 << 20
 SPANS_MAX = 4_096  # read spans per message
 COUNT_EXCLUDED_KEYS_MAX = 1_024  # keys that one CountRequest may exclude
+CHECK_KEYS_MAX = 1_024  # keys that one request may lock or check
+LOCKS_VERSION = 4  # the cluster version that has locks
 PROGRAM_BYTES_MAX = 16 << 10  # of the program of a ComputeRequest, and of its arguments
 COMPUTE_SLICES_MAX = 1_024  # slices that one ComputeRequest may cover
 COMPUTE_SECONDS_MAX = 0.4  # A ComputeRequest begins no slice after this time, which is half of the client's timeout.
@@ -20,6 +22,7 @@ COMPUTE_SECONDS_MAX = 0.4  # A ComputeRequest begins no slice after this time, w
 OPERATION_TIMEOUT_SECONDS = 10.0  # the default timeout of an operation
 COMMIT_SECONDS_MAX = 90.0  # the longest timeout of a chunked commit
 WAIT_DIE_GRACE_SECONDS = 0.05  # how long a transaction with intents waits for an older one (rule C6)
+LOCKED_WRITE_SECONDS = 0.5  # how long a write without intents waits for a lock before it is refused (rule N3)
 # How long a resolver waits for an intent's owner before aborting it (rule X3). It is longer than a failover.
 TXN_LIVENESS_SECONDS = 3.0
 TXN_LIVENESS_SECONDS_MAX = 30.0  # the longest wait that a request may ask for

@@ -26,9 +26,32 @@ class Aborted(ArgosyError):
     transaction was writing. Otherwise `key` is empty.
     """
 
+    is_blocked = False  # whether the commit met a lock or an intent on `key`, and not a change
+
     def __init__(self, why: str, key: bytes | None = None) -> None:
         super().__init__(why)
         self.key = key or b""
+
+
+@public
+class Deadlock(Aborted):
+    """The transaction was aborted, because it waited for the lock on `key` in a cycle of waiting transactions.
+
+    `process_ids` names the members of the cycle that are PostgreSQL connections, and has a 0 for any other.
+    """
+
+    def __init__(self, key: bytes, process_ids: tuple[int, ...] = ()) -> None:
+        super().__init__(f"transaction aborted by a deadlock while it waited for key {key!r}; retry it", key)
+        self.process_ids = process_ids
+
+
+@public
+class LockTimeout(ArgosyError):
+    """Another transaction held the lock on `key` for longer than the timeout. Nothing was written."""
+
+    def __init__(self, why: str, key: bytes = b"") -> None:
+        super().__init__(why)
+        self.key = key
 
 
 @public
@@ -115,6 +138,7 @@ OPERATION_ERRORS = (
     HistoryCollected,
     LeaseExpired,
     LockLost,
+    LockTimeout,
     PermissionDenied,
     ClusterTooOld,
 )

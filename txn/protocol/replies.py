@@ -5,11 +5,13 @@ request may still be applied (rules F1 and F3). Routing errors are in `ranges/ba
 `node/protocol/messages.py`.
 """
 
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.messages import Intent
+from argosy.txn.protocol.config import LOCKS_VERSION
 
 
 class Committed(Message, frozen=True, tag=Tag.COMMITTED):
@@ -205,3 +207,25 @@ class RefreshResume(Message, frozen=True, tag=Tag.REFRESH_RESUME):
     """The span is unchanged up to `resume_key`, where the step's key limit was reached. Refresh the rest next."""
 
     resume_key: bytes
+
+
+PRESENT: Final = 1
+CHANGED: Final = 2
+
+
+class KeysChecked(Message, frozen=True, tag=Tag.KEYS_CHECKED):
+    """The reply to `CheckKeys`. `states` has a byte for each key, with the bits PRESENT and CHANGED."""
+
+    read_ts: int
+    states: bytes
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+def locked_by_lock(key: bytes) -> Locked:
+    """Return the refusal of a write by a lock (rule N3). It names no transaction, and older clients just try again."""
+    return Locked(Intent(key, bytes(TXN_ID_BYTES), 0, 0, 0, key, (), False))
+
+
+def is_lock(intent: Intent) -> bool:
+    """Return whether the intent of a `Locked` reply stands for a lock."""
+    return not intent.start_ts

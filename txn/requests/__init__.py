@@ -8,6 +8,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `count`: counts of the keys in a span.
 - `compute`: programs over the values of a span.
 - `versioned`: reads that also return versions.
+- `check`: whether locked keys have changed.
 - `export`: the versions that a backup copies.
 - `follower_read`: reads that any replica may serve.
 - `put`: autocommit puts and deletes.

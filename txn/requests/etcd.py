@@ -14,7 +14,7 @@ from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.txn.evaluation.conditional import Writers
 from argosy.txn.evaluation.etcd import ENVELOPE_BYTES, admit_etcd_write, apply_etcd_write
-from argosy.txn.evaluation.turns import PAUSE_SECONDS_MAX
+from argosy.txn.evaluation.pauses import PAUSE_SECONDS_MAX
 from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.conditional import ConditionalBatch, ConditionalCommand
 

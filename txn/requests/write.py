@@ -23,8 +23,9 @@ from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_head
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.intents import locked_result
+from argosy.txn.evaluation.pauses import wait_for_pauses
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_to_admit, writes_to_check
-from argosy.txn.evaluation.turns import end_turns, wait_for_pauses, wait_for_turns
+from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
     Committed,
@@ -104,9 +105,9 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         if machine.min_start_ts >= self.start_ts:
             return Answer(StartTsTooOld(0))
         leader_state, txn_id, txn_commit_ts = machine.active_leader_state, self.txn_id, self.min_commit_ts
-        gates = leader_state.write_gates
-        if gates and (wait := wait_for_turns(gates, self.writes, self.priority, now - request.arrived_at)) is not None:
-            return wait
+        gate, arrived_at = leader_state.write_gate, request.arrived_at
+        if gate is not None and (delay := gate.delay(self.writes, self.priority, arrived_at, LOCKED_WRITE_SECONDS)):
+            return delay
         for key in keys_to_admit(machine.mvcc, leader_state, self.writes, self.min_commit_ts):
             row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
@@ -167,8 +168,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         else:
             for key, value in self.writes:
                 mvcc.put_version(encode_key(key), commit_ts, txn_id, value)
-        if machine.leader_state is not None and machine.leader_state.write_gates:
-            end_turns(machine.leader_state.write_gates, self.writes, self.priority)
+        if machine.leader_state is not None and machine.leader_state.write_gate is not None:
+            machine.leader_state.write_gate.on_written(self.writes, self.priority)
         return ApplyResult(Committed(commit_ts))
 
     def _refresh_reads(self, machine: RangeStateMachine, commit_ts: int) -> ApplyResult | None:

@@ -14,6 +14,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimNode
 from argosy.txn.contention import service
+from argosy.txn.contention.lock_messages import LOCK_SECONDS
 from argosy.txn.contention.messages import RANKED_KEYS_MAX, TURN_SECONDS_MAX, AwaitTurn, TurnResponse
 
 
@@ -81,18 +82,18 @@ class TurnChecker:
 
     def _check_bounds(self) -> None:
         turns = self._endpoint.service
-        sizes = len(turns.queues), sum(map(len, self._waiting.values())), len(turns.ranking.totals)
-        if sizes[0] > service.QUEUES_MAX or sizes[1] > service.WAITERS_MAX or sizes[2] > RANKED_KEYS_MAX:
-            raise Violation(f"a node exceeds its limits with these numbers of queues, waiters and ranked keys: {sizes}")
+        sizes = len(turns.table.owners), sum(map(len, self._waiting.values())), len(turns.ranking.totals)
+        if sizes[0] > service.OWNERS_MAX or sizes[1] > service.WAITERS_MAX or sizes[2] > RANKED_KEYS_MAX:
+            raise Violation(f"a node exceeds its limits with these numbers of owners, waiters and ranked keys: {sizes}")
 
 
 def check_turns_freed(nodes: Sequence[SimNode], advance: Callable[[float, Callable[[], bool]], bool]) -> None:
     """Check that no node keeps a queue, now that all transactions have ended."""
     is_freed = partial(_are_freed, nodes)
-    if not is_freed() and not advance(3 * TURN_SECONDS_MAX, is_freed):
-        raise Violation("all transactions have ended, but a node still has a queue on a key")
+    if not is_freed() and not advance(3 * TURN_SECONDS_MAX + LOCK_SECONDS, is_freed):
+        raise Violation("all transactions have ended, but a node still has a lock or a turn")
 
 
 def _are_freed(nodes: Sequence[SimNode]) -> bool:
     services = [node.store.hooks.services[AwaitTurn].service for node in nodes if node.up]
-    return not any(each.queues or each.waiting for each in services if each is not None)
+    return not any(each.table.queues or each.table.owners or each.waiting for each in services if each is not None)

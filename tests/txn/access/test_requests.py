@@ -14,11 +14,12 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.audit import LINES_MAX, PERMISSION_DENIED
 from argosy.node.raftstore.proxy import ProxyRequest
-from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, LOCK_MARKS, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SetAccessRules, User
 from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.rights import Rights
+from argosy.txn.contention.modes import KEY_SHARE, PREFIX_SHARE
 from argosy.txn.leases.records import LEASE_OWNER_SHIFT, attachment_key, record_range_key
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
@@ -50,6 +51,9 @@ FOR_ANY_USER = {
     "FindLeader",
     "PollWatches",
     "GetConflictKey",
+    "UnlockKeys",
+    "RenewLocks",
+    "ReportWait",
 }
 
 
@@ -78,6 +82,8 @@ def reads_of(key):
         make("ChangesRequest", 1, 1, key, end, key, 0, 0, 0, False),
         make("AwaitTurn", key, 0, ID, 1.0, False, True),
         make("EndTurn", key, 0, ID),
+        make("CheckKeys", (key,), (1,), 0),
+        make("ListLocks", key, end),
         compute,
         make("FollowerCompute", compute, False),
     ]
@@ -103,6 +109,8 @@ def writes_of(key):
         make("RollbackKey", key, ID, 1, True),
         make("PutTxnRecord", key, ID, 1, 2, False),
         make("AwaitTurn", key, 0, ID, 1.0, True, False),
+        make("LockKeys", ID, 1, key, (key,), KEY_SHARE, 0, True, 0, 0.0, 0, 0),
+        make("LockKeys", ID, 1, key, (key,), PREFIX_SHARE, 0, True, 0, 0.0, 0, 0),
     ]
 
 
@@ -122,6 +130,8 @@ def key_cases():
         (make("PauseWrites", ETCD_SPACE + b"app/", ETCD_SPACE + b"app0", 1, 0.1), owners),
         (make("PauseWrites", ETCD_SPACE + b"app/", ETCD_SPACE + b"b", 1, 0.1), WRITERS),
         (make("Put", ID, 1, ETCD_SPACE, b"compacted"), WRITERS),
+        (make("LockKeys", ID, 1, KEY, (USER_SPACE + b"app",), PREFIX_SHARE, 0, True, 0, 0.0, 0, 0), WRITERS),
+        (make("Put", ID, 1, LOCK_MARKS + KEY[1:], None), owners),
         (ScanRequest(KEY, SECRET, 0, 1, 0, False), READERS),
         (make("GrantLease", ID, 1, LEASE, 5000), owners),
         (make("KeepLeasesAlive", (LEASE,), True), owners),

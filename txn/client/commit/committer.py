@@ -56,6 +56,7 @@ from argosy.txn.protocol.replies import (
     TimestampPushed,
     TxnAborted,
     TxnStatusResponse,
+    is_lock,
 )
 from argosy.txn.protocol.ticket import Ticket
 from argosy.txn.requests.read import CheckTxnStatus, QueryIntent
@@ -100,6 +101,7 @@ class CommitSet:
 
     `reads` and `writes` are sorted by key. `scanned_rows` is the number of rows found in `spans`. With
     `find_conflict`, an abort by the coordinator costs one more request, which fetches `Aborted.key`.
+    With `waits_for_locks`, the caller wants to know at once that a lock is in the way (rule N3).
     `min_commit_ts` is 0 except in a fresh commit (rule C7), which is also the only one that may have no writes.
     """
 
@@ -110,6 +112,7 @@ class CommitSet:
     writes: tuple[KeyWrite, ...]
     scanned_rows: int = 0
     find_conflict: bool = False
+    waits_for_locks: bool = False
     min_commit_ts: int = 0
 
     @property
@@ -190,10 +193,10 @@ class TxnCommitter:
         commit_set.min_commit_ts = fresh_ts
         if commit_set.writes:
             return (yield from self.commit(commit_set, timeout))
-        yield from self._validate_reads(commit_set, timeout)
+        yield from self.validate_reads(commit_set, timeout)
         return fresh_ts
 
-    def _validate_reads(self, commit_set: CommitSet, timeout: float) -> Coro[None]:
+    def validate_reads(self, commit_set: CommitSet, timeout: float) -> Coro[None]:
         """Raise Aborted unless the read set is unchanged at `min_commit_ts`. Raises Unavailable."""
         # Imported here because no other operation runs the coordinator's code in a client.
         from argosy.txn.coordinator.commit_state import CommitState
@@ -242,14 +245,14 @@ class TxnCommitter:
                     contended = True
                     # Without a fresh timestamp, retrying with the old one is slower but still safe (rule C1).
                     min_commit_ts = (yield from router.get_timestamps()) or min_commit_ts
-                case Locked(intent):
+                case Locked(intent) if not (commit_set.waits_for_locks and is_lock(intent)):
                     contended, conflict_key = True, intent.key
                 case OnePhaseRejected() | DiskFull(_, True):  # Two-phase commit can split the writes.
                     if not result.ambiguous:
                         return txn_id, 0
                     commit_ts = yield from self.rollback_key(first, txn_id, start_ts)
                     return (txn_id, commit_ts) if commit_ts else (self._txn_ids.next(), 0)
-                case ReadConflict() | StartTsTooOld():
+                case ReadConflict() | StartTsTooOld() | Locked():
                     commit_ts = (yield from self.rollback_key(first, txn_id, start_ts)) if result.ambiguous else 0
                     if commit_ts:
                         return txn_id, commit_ts
@@ -374,8 +377,7 @@ class TxnCommitter:
         reply = yield Send(node, 0, 0, GetConflictKey(txn_id), RPC_TIMEOUT_SECONDS)
         if type(reply) is not ConflictKeyResponse or reply.key is None:
             return fallback
-        key = reply.key[1:]  # Strip the keyspace prefix.
-        return Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
+        return _blocked_error(reply.key)
 
     def _choose_coordinator(self, descriptor: RangeDescriptor) -> int:
         """Return the leader of the primary's range, or another node with a replica if the leader is being avoided."""
@@ -479,15 +481,29 @@ def coalesce_spans(spans: Sequence[Span], limit: int = SPANS_MAX) -> tuple[Span,
     return tuple(merged)
 
 
+def conflict_error(range_key: bytes) -> Aborted:
+    """Return the error for a key that has changed since the transaction read it."""
+    key = range_key[1:]
+    return Aborted(
+        f"transaction aborted: key {key!r} was changed by another transaction after this one read it; "
+        "retry the transaction",
+        key,
+    )
+
+
+def _blocked_error(range_key: bytes) -> Aborted:
+    key = range_key[1:]
+    error = Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
+    error.is_blocked = True
+    return error
+
+
 def _abort_error(reply: Any) -> Aborted:
     match reply:
         case ReadConflict(key):
-            key = key[1:]  # Strip the keyspace prefix.
-            return Aborted(
-                f"transaction aborted: key {key!r} was changed by another transaction after this one read it; "
-                "retry the transaction",
-                key,
-            )
+            return conflict_error(key)
+        case Locked(intent) if is_lock(intent):
+            return _blocked_error(intent.key)
         case StartTsTooOld():
             return Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
     return Aborted(

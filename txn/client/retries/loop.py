@@ -79,6 +79,7 @@ class RetryLoop:
     def prepare_retry(self, attempt: KvTransaction, error: Aborted) -> Coro[None]:
         """Roll back an aborted attempt, and choose its turns or back off. Raises `error` at the deadline."""
         attempt.rollback()
+        yield from attempt.release_locks()
         router, deferred, self._deferred = self._database.router, self._deferred, False
         self._priority = attempt.priority
         if not self._extended and followed_unknown_outcome(error):

@@ -1,0 +1,174 @@
+"""A node's table of locks and turns, its ranking, the graph of waits, and the validation of their requests."""
+
+from itertools import product
+
+import pytest
+
+from argosy.txn.contention import modes
+from argosy.txn.contention.lock_messages import LockKeys, ReportWait, UnlockKeys
+from argosy.txn.contention.lock_table import LockTable, Waiter
+from argosy.txn.contention.messages import RANKED_KEYS_MAX, AwaitTurn, EndTurn, GetContendedKeys
+from argosy.txn.contention.modes import KEY_SHARE, NO_KEY_UPDATE, PREFIX_EXCLUSIVE, PREFIX_SHARE, SHARE, TURN, UPDATE
+from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
+from argosy.txn.contention.ranking import FORGET_SECONDS, ContentionRanking
+from argosy.txn.contention.wait_graph import WaitGraph
+
+PREFIX, KEY, OTHER_KEY = b"\x10t", b"\x10tk", b"\x10tl"
+REQUEST = AwaitTurn(KEY, 1, bytes(16), 1.0, False, False)
+LOCK = LockKeys(bytes(16), 1, KEY, (KEY,), UPDATE, 0, True, 0, 0.5, 0, 1)
+
+
+def join(table, priority, mode, key=KEY, inside=0):
+    """Ask for a lock that lasts a second, as the service does, and return the request."""
+    owner = table.owner(bytes([priority]), priority)
+    waiter = Waiter(owner, key, mode, priority, 1.0, inside)
+    if table.try_lock(owner, key, mode, inside):
+        waiter.granted, owner.expires_at = True, 1.0
+    else:
+        table.enqueue(waiter)
+    return waiter
+
+
+def conflict_matrix(listed):
+    return ["".join("x" if modes.conflicts(row) & column else "." for column in listed) for row in listed]
+
+
+def test_conflicts_are_those_of_postgresql():
+    assert conflict_matrix([KEY_SHARE, SHARE, NO_KEY_UPDATE, UPDATE]) == ["...x", "..xx", ".xxx", "xxxx"]
+    tables = [1 << bit for bit in range(4, 10)]
+    assert conflict_matrix(tables) == [".....x", "...xxx", "..xxxx", ".xx.xx", ".xxxxx", "xxxxxx"]
+    for first, second in product([1 << bit for bit in range(11)], repeat=2):
+        assert bool(modes.conflicts(first) & second) == bool(modes.conflicts(second) & first)
+
+
+def test_release_serves_waiters_by_rank_and_all_that_are_compatible():
+    table = LockTable()
+    holder, late, writer, early = (join(table, *each) for each in [(5, UPDATE), (9, SHARE), (7, UPDATE), (3, SHARE)])
+    table.remove(holder.owner, 0.0)
+    assert (early.granted, writer.granted, late.granted) == (True, False, True)
+    for each in (early, late):
+        table.remove(each.owner, 0.0)
+    assert writer.granted
+    table.remove(writer.owner, 0.0)
+    assert not table.queues and not table.owners
+
+
+def test_holder_raises_and_lowers_its_mode_past_waiters():
+    table = LockTable()
+    holder, waiter = join(table, 5, KEY_SHARE | SHARE), join(table, 1, NO_KEY_UPDATE)
+    assert join(table, 5, UPDATE).granted and not waiter.granted
+    table.release(holder.owner, [KEY], KEY_SHARE, 0.0)
+    assert waiter.granted and holder.owner.held == {KEY: KEY_SHARE}
+
+
+def test_waiter_for_a_prefix_holds_back_new_writers_but_not_those_that_it_waits_for():
+    table = LockTable()
+    writer, whole = join(table, 1, UPDATE), join(table, 2, PREFIX_SHARE, PREFIX)
+    assert join(table, 1, UPDATE, OTHER_KEY, inside=UPDATE).granted
+    newcomer = join(table, 3, UPDATE, b"\x10tm")
+    assert join(table, 4, SHARE, b"\x10tn").granted and join(table, 4, UPDATE, b"\x10u").granted
+    table.remove(writer.owner, 0.0)
+    table.expire([], 0.0)
+    assert whole.granted and not newcomer.granted
+    table.remove(whole.owner, 0.0)
+    assert newcomer.granted and not table.prefixes
+
+
+@pytest.mark.parametrize(
+    ("mode", "key", "delays_put", "delays_delete"),
+    [(KEY_SHARE, KEY, False, True), (SHARE, KEY, True, True), (PREFIX_EXCLUSIVE, PREFIX, True, True)],
+)
+def test_lock_delays_the_writes_of_others_that_it_conflicts_with(mode, key, delays_put, delays_delete):
+    table = LockTable()
+    join(table, 5, mode, key).owner.write_delay = FIRM
+    assert [table.write_blocker(KEY, each, 7, 60.0) is not None for each in (False, True)] == [
+        delays_put,
+        delays_delete,
+    ]
+    assert table.write_blocker(KEY, True, 5, 0.0) is None
+
+
+def test_turn_passes_to_the_oldest_live_waiter_when_the_holder_writes():
+    table = LockTable()
+    holder, young, dead, old = (join(table, priority, TURN) for priority in (5, 9, 1, 3))
+    table.expire([dead.owner], 0.0)
+    table.end_turns([KEY], 9, 0.0)
+    assert list(table.queues[KEY].holders) == [holder.owner]
+    table.end_turns([KEY], 5, 0.0)
+    assert old.granted and not young.signal.is_set and dead.signal.is_set and not dead.granted
+
+
+def test_holder_expires_unless_it_is_renewed():
+    table = LockTable()
+    holder, waiter = join(table, 5, TURN), join(table, 1, TURN)
+    holder.owner.expires_at = 1.9
+    table.expire([], 1.8)
+    assert not waiter.granted
+    table.expire([], 2.0)
+    assert waiter.granted and waiter.owner.expires_at == 3.0
+
+
+def test_repeated_request_replaces_the_earlier_one():
+    table = LockTable()
+    holder, first, second = (join(table, priority, TURN) for priority in (1, 2, 2))
+    assert first.signal.is_set
+    table.withdraw(first)
+    table.remove(holder.owner, 0.0)
+    assert second.granted and not first.granted
+
+
+def test_only_a_protected_turn_delays_other_commits_and_only_briefly():
+    table = LockTable()
+    owner = join(table, 5, TURN).owner
+    assert table.write_blocker(KEY, False, 7, 0.0) is None
+    owner.write_delay = BRIEF_DELAY_SECONDS
+    assert table.write_blocker(KEY, False, 7, 0.0) is owner
+    for priority, waited in [(7, BRIEF_DELAY_SECONDS), (5, 0.0), (0, 0.0)]:
+        assert table.write_blocker(KEY, False, priority, waited) is None
+
+
+def test_cycle_fails_one_member_once_all_its_waits_were_seen_together():
+    graph, edges = WaitGraph(), [(b"a", b"b"), (b"b", b"c"), (b"c", b"a")]
+    cycles = [graph.report(party, 1, (blocker,), now) for now, (party, blocker) in enumerate(2 * edges)]
+    assert cycles == [(), (), (), (), (b"b", b"c", b"a"), ()]
+
+
+def test_wait_that_has_ended_closes_no_cycle():
+    graph = WaitGraph()
+    graph.report(b"a", 1, (b"b",), 0.0)
+    assert not any(graph.report(b"b", 1, (b"a",), now) for now in (0.5, 1.0, 1.5))
+
+
+def test_ranking_keeps_hot_keys_among_many_cold_ones_and_forgets():
+    ranking = ContentionRanking()
+    ranking.record(KEY, 100, 50.0, 0.0)
+    for number in range(10 * RANKED_KEYS_MAX):
+        ranking.record(b"%d" % number, 1, 0.01, 1.0)
+        assert len(ranking.totals) <= RANKED_KEYS_MAX
+    first, second = ranking.top(2, 2.0, {KEY: 7})
+    assert (first.key, first.waiting, second.waiting) == (KEY, 7, 0) and first.mean_waiting > second.mean_waiting
+    assert ranking.top(2, 1.0 + FORGET_SECONDS, {}) == ()
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        REQUEST.replace(key=b""),
+        REQUEST.replace(priority=-1),
+        REQUEST.replace(seconds=60.0),
+        REQUEST.replace(seconds=float("nan")),
+        LOCK.replace(keys=()),
+        LOCK.replace(modes=TURN),
+        LOCK.replace(modes=UPDATE | PREFIX_SHARE),
+        LOCK.replace(modes=PREFIX_SHARE, keys=(KEY, OTHER_KEY)),
+        LOCK.replace(wait_seconds=float("nan")),
+        LOCK.replace(inside=1 << 40),
+        UnlockKeys(b"short", KEY, (), 0),
+        ReportWait(bytes(16), 1, (b"not a party",)),
+        EndTurn(KEY, 1, bytes(1000)),
+        GetContendedKeys(RANKED_KEYS_MAX + 1),
+    ],
+)
+def test_invalid_requests_are_rejected(message):
+    with pytest.raises(ValueError):
+        message.check()

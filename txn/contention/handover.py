@@ -1,0 +1,81 @@
+"""The passing of locks to a range's new leader (rule N5), and the list of a node's locks."""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.contention.lock_messages import (
+    LISTED_LOCKS_MAX,
+    LOCK_SECONDS,
+    HeldLock,
+    ListedLock,
+    ListLocks,
+    LocksHandedOver,
+    LocksListed,
+    TakeOverLocks,
+    party_of,
+    prefix_span_end,
+)
+from argosy.txn.contention.lock_table import LockTable, Owner
+from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES, TURN
+from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
+from argosy.txn.protocol.config import CHECK_KEYS_MAX
+
+TAKE_OVER_SECONDS: Final = 1.0  # The locks of a node that does not answer within this time are lost.
+
+
+def locks_in_span(owner: Owner, start: bytes, end: bytes) -> Iterator[tuple[bytes, int]]:
+    """Yield the keys and prefixes that an owner has locked in [start, end), with their modes."""
+    for key, modes in owner.held.items():
+        if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < prefix_span_end(key)):
+            yield key, modes
+
+
+def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHandedOver:
+    """Remove and return locks in a span. A lock on a prefix also stays, since it may cover another range here."""
+    locks: list[HeldLock] = []
+    removed = 0
+    for owner in list(table.owners.values()):
+        found = list(islice(locks_in_span(owner, message.start, message.end), CHECK_KEYS_MAX + len(table.prefixes)))
+        locks += [HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, *each) for each in found]
+        keys = [key for key, modes in found if not modes & PREFIX_MODES]
+        table.release(owner, keys, 0, now)
+        removed += len(keys)
+        if removed >= CHECK_KEYS_MAX:
+            return LocksHandedOver(tuple(locks), True)
+    return LocksHandedOver(tuple(locks), False)
+
+
+def ask_for_locks(machine: RangeStateMachine, nodes: Sequence[int]) -> Coro[list[HeldLock]]:
+    """Return the locks that the other nodes have in a range. A node that once led it may no longer have a replica."""
+    message, locks = TakeOverLocks(machine.group_id, machine.start, machine.end), list[HeldLock]()
+    while nodes:
+        replies = yield from Gather(tuple([Send(node, 0, 0, message, TAKE_OVER_SECONDS) for node in nodes]))
+        answered = [(node, each) for node, each in zip(nodes, replies, strict=True) if type(each) is LocksHandedOver]
+        locks += [lock for _, each in answered for lock in each.locks]
+        nodes = [node for node, each in answered if each.has_more]
+    return locks
+
+
+def install(table: LockTable, locks: Sequence[HeldLock], now: float) -> None:
+    """Add locks that were handed over. They last until their owners' next renewals are overdue."""
+    for each in locks:
+        owner = table.owner(each.owner_id, each.priority)
+        owner.expires_at, owner.write_delay = now + LOCK_SECONDS, FIRM if each.is_firm else BRIEF_DELAY_SECONDS
+        table.grant(owner, each.key, each.modes)
+
+
+def list_locks(table: LockTable, message: ListLocks) -> LocksListed:
+    """Return the locks and the waiters in a span."""
+    contended = {waiter.key: None for owner in table.owners.values() for waiter in owner.waiters}
+
+    def rows() -> Iterator[ListedLock]:
+        for key in (*contended, *(each for each in table.queues if each not in contended)):
+            if message.start <= key < message.end:
+                queue = table.queues[key]
+                yield from (ListedLock(party_of(each.id), key, modes, True) for each, modes in queue.holders.items())
+                yield from (ListedLock(party_of(each.owner.id), key, each.modes, False) for each in queue.waiters)
+
+    return LocksListed(tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX)))

@@ -1,0 +1,233 @@
+"""The requests that take, renew, release and list locks, and those by which nodes pass them on and find deadlocks."""
+
+from hashlib import blake2b
+from typing import ClassVar, Final
+
+from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.keys import is_valid_bound
+from argosy.txn.contention.messages import POLL_SECONDS
+from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES
+from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION
+from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
+
+LOCK_SECONDS: Final = 5.0  # A node drops the locks of an owner that has not renewed them for this long.
+BLOCKERS_MAX: Final = 64  # in one reply or report
+LISTED_LOCKS_MAX: Final = 4_096  # in one reply
+PROCESS_ID_BYTES: Final = 4
+SESSION_BYTES: Final = 12  # the start of an owner's id, which the transactions of a session share
+PARTY_BYTES: Final = 10
+
+
+def party_of(owner_id: bytes) -> bytes:
+    """Return the public name of an owner's session: its process id and a digest. The id itself would release locks."""
+    digest = blake2b(owner_id[:SESSION_BYTES], digest_size=PARTY_BYTES - PROCESS_ID_BYTES).digest()
+    return owner_id[:PROCESS_ID_BYTES] + digest
+
+
+def prefix_span_end(prefix: bytes) -> bytes:
+    """Return the end of the span that a lock on `prefix` covers."""
+    stem = prefix.rstrip(b"\xff")
+    return stem[:-1] + bytes((stem[-1] + 1,))
+
+
+def _check_owner(owner_id: bytes, at: bytes) -> None:
+    require(is_valid_txn_id(owner_id) and is_valid_bound(at), "a lock request has an invalid owner or range key")
+
+
+class LockKeys(ServiceRequest, Message, frozen=True, tag=Tag.LOCK_KEYS):
+    """A request to the leader of the range of `at` for locks on `keys`, in their order, or on one prefix (rule N2).
+
+    With a `limit`, the request takes at most that many locks, and skips those that are not free. Otherwise it waits up
+    to `wait_seconds`, behind the waiters of a lower `rank`. The node then checks whether the keys have changed since
+    `since_ts`, unless that is 0. `inside` is explained by `Waiter`, and `is_firm` by rule N3.
+
+    Replies: KeysLocked, LockBlocked, or Refused if the node has too many locks.
+    """
+
+    owner_id: bytes
+    priority: int
+    at: bytes
+    keys: tuple[bytes, ...]
+    modes: int
+    inside: int
+    is_firm: bool
+    limit: int
+    wait_seconds: float
+    rank: int
+    since_ts: int
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = LOCKS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _check_owner(self.owner_id, self.at)
+        is_for_keys = 0 < self.modes <= KEY_MODES and 0 < len(self.keys) <= CHECK_KEYS_MAX
+        is_for_prefix = self.modes > 0 and not self.modes & ~PREFIX_MODES and len(self.keys) == 1
+        require(
+            are_valid_keys(self.keys) and (is_for_keys or (is_for_prefix and self.keys[0][0] < 0xFF)),
+            f"a lock request needs valid modes, and one prefix or 1 to {CHECK_KEYS_MAX} valid keys",
+        )
+        require(
+            are_non_negative(self.priority, self.inside, self.limit, self.rank, self.since_ts)
+            and self.inside <= KEY_MODES | PREFIX_MODES
+            and 0 <= self.wait_seconds <= POLL_SECONDS,
+            f"a lock request has an invalid number, or would wait for more than {POLL_SECONDS:g} seconds",
+        )
+
+    def key_access(self) -> KeyAccess:
+        """Return the keys or the prefix as writes, because a lock holds up writers."""
+        if self.modes & PREFIX_MODES:
+            return KeyAccess(write_spans=((self.keys[0], prefix_span_end(self.keys[0])),))
+        return KeyAccess(writes=[(key, None) for key in self.keys])
+
+
+SKIPPED: Final = 4  # as a state in `KeysLocked`, beside those of `KeysChecked`
+
+
+class KeysLocked(Message, frozen=True, tag=Tag.KEYS_LOCKED):
+    """The state at `read_ts` of each key up to the last one that was locked, and whether the request had to wait."""
+
+    read_ts: int
+    states: bytes
+    waited: bool
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class LockBlocked(Message, frozen=True, tag=Tag.LOCK_BLOCKED):
+    """The request has waited for `key` in vain, and holds the keys before it. `blockers` are parties (`party_of`)."""
+
+    key: bytes
+    blockers: tuple[bytes, ...]
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class UnlockKeys(ServiceRequest, Message, frozen=True, tag=Tag.UNLOCK_KEYS):
+    """A request to reduce the locks on `keys` to `kept_modes`. The reply is Done.
+
+    Without keys, it ends all that the owner has on the node.
+    """
+
+    owner_id: bytes
+    at: bytes
+    keys: tuple[bytes, ...]
+    kept_modes: int
+    permission: ClassVar[Permission] = "user"
+    since: ClassVar[int] = LOCKS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _check_owner(self.owner_id, self.at)
+        require(are_valid_keys(self.keys) and self.kept_modes >= 0, "a release of locks has invalid keys or modes")
+
+
+class RenewLocks(ServiceRequest, Message, frozen=True, tag=Tag.RENEW_LOCKS):
+    """A request to keep an owner's locks on the node that leads the range of `at`. The reply is LocksRenewed."""
+
+    owner_id: bytes
+    at: bytes
+    permission: ClassVar[Permission] = "user"
+    since: ClassVar[int] = LOCKS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        _check_owner(self.owner_id, self.at)
+
+
+class LocksRenewed(Message, frozen=True, tag=Tag.LOCKS_RENEWED):
+    """The number of keys and prefixes that the owner has locked in the range."""
+
+    count: int
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class HeldLock(Message, frozen=True, tag=Tag.HELD_LOCK):
+    """A lock as one node passes it to another."""
+
+    owner_id: bytes
+    priority: int
+    is_firm: bool
+    key: bytes
+    modes: int
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class TakeOverLocks(ServiceRequest, Message, frozen=True, tag=Tag.TAKE_OVER_LOCKS):
+    """A request from the new leader of a range for the locks that another node has in its span (rule N5).
+
+    The reply is LocksHandedOver. The node forgets the keys that it returns, so the next request gets further ones.
+    """
+
+    group_id: int
+    start: bytes
+    end: bytes
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class LocksHandedOver(Message, frozen=True, tag=Tag.LOCKS_HANDED_OVER):
+    """Some of the locks in a span, and whether the node has more."""
+
+    locks: tuple[HeldLock, ...]
+    has_more: bool
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class ListLocks(ServiceRequest, Message, frozen=True, tag=Tag.LIST_LOCKS):
+    """A query for the locks and waiters that the receiving node has in a span. The reply is LocksListed."""
+
+    start: bytes
+    end: bytes
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = LOCKS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(are_valid_spans(((self.start, self.end),)), "a query for locks has an invalid start or end key")
+
+    def key_access(self) -> KeyAccess:
+        """Return the span."""
+        return KeyAccess(spans=((self.start, self.end),))
+
+
+class ListedLock(Message, frozen=True, tag=Tag.LISTED_LOCK):
+    """The modes that a party holds or waits for on a key or prefix."""
+
+    party: bytes
+    key: bytes
+    modes: int
+    is_granted: bool
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class LocksListed(Message, frozen=True, tag=Tag.LOCKS_LISTED):
+    """At most LISTED_LOCKS_MAX locks. Those of contended keys come first."""
+
+    locks: tuple[ListedLock, ...]
+    since: ClassVar[int] = LOCKS_VERSION
+
+
+class ReportWait(ServiceRequest, Message, frozen=True, tag=Tag.REPORT_WAIT):
+    """A report to the placement driver's leader that a session still waits for some parties (rule N6).
+
+    `wait_id` is the same in all reports of one wait. The reply is Deadlocked if the sender must give up, or else Done.
+    """
+
+    owner_id: bytes
+    wait_id: int
+    blockers: tuple[bytes, ...]
+    permission: ClassVar[Permission] = "user"
+    since: ClassVar[int] = LOCKS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        are_parties = len(self.blockers) <= BLOCKERS_MAX and all(len(each) == PARTY_BYTES for each in self.blockers)
+        require(is_valid_txn_id(self.owner_id) and are_parties, "a report of a wait has an invalid owner or blocker")
+
+
+class Deadlocked(Message, frozen=True, tag=Tag.DEADLOCKED):
+    """The parties of a cycle, starting with the sender. Each waits for the next, and the last one for the sender."""
+
+    cycle: tuple[bytes, ...]
+    since: ClassVar[int] = LOCKS_VERSION

@@ -1,0 +1,240 @@
+"""The locks and turns of one node, and the requests that wait for them (rules N1 to N3 and Q2 to Q4).
+
+The table is indexed by key, not by range, so a split or a merge leaves it unchanged.
+"""
+
+from bisect import insort
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from argosy.node.base.coroutine import Signal
+from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, PREFIX_MODES, TURN, UPDATE, conflicts
+
+NO_CONNECTION: Final = -1
+
+
+class Owner:
+    """A transaction that holds or waits for locks on this node. Each turn has an owner of its own.
+
+    It loses everything at `expires_at`, or when its connection closes. `write_delay` is the longest time for which its
+    locks delay the commit of another transaction. `released` is set, and replaced, whenever it gives up a lock.
+    """
+
+    def __init__(self, owner_id: bytes, priority: int) -> None:
+        self.id, self.priority = owner_id, priority
+        self.conn_id = NO_CONNECTION
+        self.expires_at = self.write_delay = 0.0
+        self.held: dict[bytes, int] = {}
+        self.waiters: list[Waiter] = []
+        self.released = Signal()
+
+
+class Waiter:
+    """A request for one key or prefix. `signal` is set when it is granted, or removed from the queue.
+
+    Waiters are served in the order of `rank`. A lock that is granted lasts for at least `seconds`. `inside` holds the
+    modes that the owner already has under the same prefix, on any node.
+    """
+
+    def __init__(self, owner: Owner, key: bytes, modes: int, rank: int, seconds: float, inside: int = 0) -> None:
+        self.owner, self.key, self.modes, self.rank, self.seconds = owner, key, modes, rank, seconds
+        self.inside = inside
+        self.signal = Signal()
+        self.granted = False
+
+
+class Queue:
+    """The holders of one key or prefix with their modes, and its waiters by rank."""
+
+    __slots__ = ("holders", "waiters")
+
+    def __init__(self) -> None:
+        self.holders: dict[Owner, int] = {}
+        self.waiters: list[Waiter] = []
+
+
+class LockTable:
+    """The queues of a node by key.
+
+    1. A queue exists only while it has a holder or a waiter. `prefixes` holds those queues that are for a prefix.
+    2. A request for a key waits for holders, but not for other waiters of that key, as in PostgreSQL. A holder can
+       therefore always raise its mode. It does wait behind a waiter for a prefix, which would otherwise starve.
+    3. `_contended` holds the keys whose queues have waiters. Each is examined again when a lock on it, or on any
+       prefix, is released. A waiter for a prefix is examined by `expire`, since that visits all keys.
+    """
+
+    def __init__(self) -> None:
+        self.owners: dict[bytes, Owner] = {}
+        self.queues: dict[bytes, Queue] = {}
+        self.prefixes: dict[bytes, Queue] = {}
+        self._contended: dict[bytes, None] = {}
+
+    def owner(self, owner_id: bytes, priority: int) -> Owner:
+        """Return the owner with this id, which is added if necessary."""
+        owner = self.owners.get(owner_id)
+        if owner is None:
+            owner = self.owners[owner_id] = Owner(owner_id, priority)
+        return owner
+
+    # -- Taking locks ------------------------------------------------------------------------------------------------
+
+    def blockers(self, owner: Owner, key: bytes, modes: int, inside: int = 0) -> Iterator[Owner]:
+        """Yield the owners for which a request has to wait, possibly with repeats."""
+        refused, queue = conflicts(modes), self.queues.get(key)
+        if owner.held.get(key, 0) & modes == modes:
+            return
+        # A lock on a prefix that conflicts with `inside` is incomplete, because it waits for this owner elsewhere.
+        passed = conflicts(inside) & PREFIX_MODES
+        if queue is not None:
+            yield from _others(queue.holders.items(), owner, refused, passed)
+        if modes & PREFIX_MODES and refused & KEY_MODES:
+            for other in self.owners.values():
+                if other is not owner and _holds_under(other, key, refused & KEY_MODES):
+                    yield other
+        elif modes & KEY_MODES:
+            for covering in self._covering(key):
+                yield from _others(covering.holders.items(), owner, refused, passed)
+                yield from _others([(each.owner, each.modes) for each in covering.waiters], owner, refused, passed)
+
+    def try_lock(self, owner: Owner, key: bytes, modes: int, inside: int = 0) -> bool:
+        """Grant a lock if nothing is in its way, and return whether the owner has it."""
+        if (key in self.queues or self.prefixes or modes & PREFIX_MODES) and next(
+            self.blockers(owner, key, modes, inside), None
+        ):
+            return False
+        self.grant(owner, key, modes)
+        return True
+
+    def grant(self, owner: Owner, key: bytes, modes: int) -> None:
+        """Add to the modes that an owner holds, whatever others hold."""
+        self._queue(key, modes).holders[owner] = owner.held[key] = owner.held.get(key, 0) | modes
+
+    def enqueue(self, waiter: Waiter) -> None:
+        """Add a waiter in place of any earlier request of its owner for that key."""
+        for earlier in [each for each in waiter.owner.waiters if each.key == waiter.key]:
+            self.withdraw(earlier)
+        insort(self._queue(waiter.key, waiter.modes).waiters, waiter, key=_rank_of)
+        waiter.owner.waiters.append(waiter)
+        self._contended[waiter.key] = None
+
+    def _queue(self, key: bytes, modes: int) -> Queue:
+        queue = self.queues.get(key)
+        if queue is None:
+            queue = self.queues[key] = Queue()
+        if modes & PREFIX_MODES:
+            self.prefixes[key] = queue
+        return queue
+
+    def _covering(self, key: bytes) -> list[Queue]:
+        return [queue for prefix, queue in self.prefixes.items() if key.startswith(prefix)]
+
+    # -- Releasing locks ---------------------------------------------------------------------------------------------
+
+    def withdraw(self, waiter: Waiter) -> None:
+        """Remove a waiter from its queue, unless it has already left."""
+        if not waiter.signal.is_set:
+            self._dequeue(waiter)
+            self._remove_if_unused(waiter.key)
+
+    def release(self, owner: Owner, keys: Iterable[bytes], kept_modes: int, now: float) -> None:
+        """Reduce an owner's locks on `keys` to `kept_modes`, and grant what that makes possible."""
+        had_prefix = False
+        for key in keys:
+            modes = owner.held.get(key, 0)
+            if modes & ~kept_modes:
+                had_prefix = had_prefix or bool(modes & PREFIX_MODES)
+                holders = self.queues[key].holders
+                if modes & kept_modes:
+                    holders[owner] = owner.held[key] = modes & kept_modes
+                else:
+                    del holders[owner], owner.held[key]
+                self._serve(key, now)
+        if had_prefix:
+            self._serve_all(now)
+        owner.released.set()
+        owner.released = Signal()
+
+    def remove(self, owner: Owner, now: float) -> None:
+        """End all locks and waits of an owner."""
+        for waiter in list(owner.waiters):
+            self.withdraw(waiter)
+        self.release(owner, list(owner.held), 0, now)
+        self.owners.pop(owner.id, None)
+
+    def expire(self, closed: Iterable[Owner], now: float) -> None:
+        """Remove the owners that are `closed` or whose time is up, and examine all waiters again."""
+        ended = [each for each in self.owners.values() if now >= each.expires_at and (each.held or not each.waiters)]
+        ended += closed
+        for waiter in [waiter for owner in ended for waiter in owner.waiters]:
+            self.withdraw(waiter)
+        for owner in ended:
+            self.remove(owner, now)
+        self._serve_all(now)
+
+    def _serve_all(self, now: float) -> None:
+        for key in sorted(self._contended, key=self.prefixes.__contains__, reverse=True):
+            self._serve(key, now)
+
+    def _serve(self, key: bytes, now: float) -> None:
+        """Grant a key or prefix to those of its waiters that nothing blocks any more."""
+        refused = 0
+        for waiter in list(self.queues[key].waiters):
+            owner = waiter.owner
+            if waiter.modes & refused:
+                continue
+            if self.try_lock(owner, key, waiter.modes, waiter.inside):
+                waiter.granted, owner.expires_at = True, max(owner.expires_at, now + waiter.seconds)
+                refused |= conflicts(waiter.modes)
+                self._dequeue(waiter)
+        self._remove_if_unused(key)
+
+    def _dequeue(self, waiter: Waiter) -> None:
+        waiters = self.queues[waiter.key].waiters
+        waiters.remove(waiter)
+        waiter.owner.waiters.remove(waiter)
+        waiter.signal.set()
+        if not waiters:
+            del self._contended[waiter.key]
+
+    def _remove_if_unused(self, key: bytes) -> None:
+        queue = self.queues[key]
+        if not queue.holders and not queue.waiters:
+            del self.queues[key]
+            self.prefixes.pop(key, None)
+
+    # -- Commits -----------------------------------------------------------------------------------------------------
+
+    def write_blocker(self, key: bytes, is_delete: bool, priority: int, waited_seconds: float) -> Owner | None:
+        """Return an owner that delays a write of `key`, which has waited so far (rules N3 and Q4).
+
+        A commit belongs to the owners with its priority. An autocommit write has the priority 0, and ignores turns.
+        """
+        refused = conflicts(UPDATE if is_delete else NO_KEY_UPDATE) | (TURN if priority else 0)
+        queue = self.queues.get(key)
+        holders = [] if queue is None else list(queue.holders.items())
+        if self.prefixes and not any(each.priority == priority and modes & KEY_MODES for each, modes in holders):
+            holders += [holder for covering in self._covering(key) for holder in covering.holders.items()]
+        for owner, modes in holders:
+            if modes & refused and owner.priority != priority and owner.write_delay > waited_seconds:
+                return owner
+        return None
+
+    def end_turns(self, keys: Sequence[bytes], priority: int, now: float) -> None:
+        """End a transaction's turns on the keys that it has just written (rule Q3)."""
+        for key in keys:
+            queue = self.queues.get(key)
+            for owner, modes in list(queue.holders.items()) if queue is not None else ():
+                if modes == TURN and owner.priority == priority:
+                    self.remove(owner, now)
+
+
+def _rank_of(waiter: Waiter) -> int:
+    return waiter.rank
+
+
+def _others(holders: Iterable[tuple[Owner, int]], owner: Owner, refused: int, passed: int) -> Iterator[Owner]:
+    return (other for other, modes in holders if modes & refused and not modes & passed and other is not owner)
+
+
+def _holds_under(owner: Owner, prefix: bytes, modes: int) -> bool:
+    return any(held & modes and key.startswith(prefix) for key, held in owner.held.items())

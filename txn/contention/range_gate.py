@@ -1,0 +1,60 @@
+"""The connection between a node's lock table and one range that the node leads (rules N3, N5, Q3 and Q4)."""
+
+from collections.abc import Callable, Sequence
+from math import inf
+from typing import Final
+
+from argosy.node.base.coroutine import Coro, Signal
+from argosy.node.base.coroutine import Wait as WaitForSignal
+from argosy.node.protocol.state_machine import Answer, Wait
+from argosy.ranges.state.observer import KeyWrite, WriteGate
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.contention.lock_table import LockTable
+from argosy.txn.protocol.replies import locked_by_lock
+
+BRIEF_DELAY_SECONDS: Final = 0.25  # of a commit, by a protected turn or by a lock that is not firm
+FIRM: Final = inf
+
+
+class RangeGate(WriteGate):
+    """The gate of a range for one term and one range version.
+
+    `taken_over` is None until the first request for a lock, and is set once the other nodes have handed theirs over.
+    """
+
+    def __init__(self, table: LockTable, machine: RangeStateMachine, now: Callable[[], float]) -> None:
+        self.machine = machine
+        self.taken_over: Signal | None = None
+        self._table, self._now = table, now
+        self._leader_state, self._range_version = machine.active_leader_state, machine.range_version
+        self._leader_state.write_gate = self
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the node still leads the range, in the same term and range version."""
+        return self.machine.leader_state is self._leader_state and self.machine.range_version == self._range_version
+
+    def delay(
+        self, writes: Sequence[KeyWrite], priority: int, arrived_at: float, patience: float
+    ) -> Wait | Answer | None:
+        """Return how the writes must wait, or their refusal once they have waited for a firm lock for too long."""
+        if not self._table.queues:
+            return None
+        waited = self._now() - arrived_at
+        for write in writes:
+            owner = self._table.write_blocker(write[0], write[1] is None, priority, waited)
+            if owner is not None:
+                remaining = (patience if owner.write_delay == FIRM else owner.write_delay) - waited
+                if remaining <= 0:
+                    return Answer(locked_by_lock(write[0]))
+                return Wait(("lock", owner.id), _wait_for(owner.released), remaining)
+        return None
+
+    def on_written(self, writes: Sequence[KeyWrite], priority: int) -> None:
+        """End the transaction's turns on the keys that it has written."""
+        if self._table.queues:
+            self._table.end_turns([write[0] for write in writes], priority, self._now())
+
+
+def _wait_for(signal: Signal) -> Coro[None]:
+    yield from WaitForSignal(signal)

@@ -1,0 +1,78 @@
+"""The query for whether keys have changed, which follows a lock and precedes the commit of its holder (rule N7)."""
+
+from typing import ClassVar
+
+from argosy.node.base.codec import Message
+from argosy.node.base.permissions import KeyAccess, Permission
+from argosy.node.protocol.state_machine import Answer, Request, Wait
+from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.state.mvcc import decode_intent
+from argosy.ranges.state.requests import RangeQuery
+from argosy.ranges.state.split_finder import KeyedRequest
+from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION
+from argosy.txn.protocol.replies import CHANGED, PRESENT, BelowSafePoint, KeysChecked
+from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, require
+from argosy.txn.requests.read import SHORT_READ_KEYS_MAX
+
+
+class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KEYS):
+    """A read of `keys` at `read_ts` that returns whether each exists, and whether it was written after its `since_ts`.
+
+    If `read_ts` is 0, the serving node fetches a timestamp. Replies: KeysChecked or BelowSafePoint.
+    """
+
+    keys: tuple[bytes, ...]
+    since_ts: tuple[int, ...]
+    read_ts: int
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = LOCKS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(
+            0 < len(self.keys) == len(self.since_ts) <= CHECK_KEYS_MAX
+            and are_valid_keys(self.keys)
+            and are_non_negative(self.read_ts, *self.since_ts),
+            f"a check needs 1 to {CHECK_KEYS_MAX} valid keys, each with a timestamp that is not negative",
+        )
+
+    def key_access(self) -> KeyAccess:
+        """Return the keys."""
+        return KeyAccess(self.keys)
+
+    @property
+    def needs_timestamp(self) -> bool:  # type: ignore[override]
+        """Whether the serving node must fetch the read timestamp."""
+        return not self.read_ts
+
+    @property
+    def is_long(self) -> bool:  # type: ignore[override]
+        """Whether the check has enough keys to be subject to the step's scan budget."""
+        return len(self.keys) > SHORT_READ_KEYS_MAX
+
+    def within(self, start: bytes, end: bytes) -> bool:
+        """Return whether all keys are in [start, end)."""
+        return start <= min(self.keys) and max(self.keys) < end
+
+    def key_bounds(self) -> tuple[bytes, bytes]:
+        """Return the lowest and the highest key."""
+        return min(self.keys), max(self.keys)
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Read the keys on the leader (rules R1 to R4)."""
+        read_ts, leader_state, states = self.read_ts or request.ts, machine.active_leader_state, bytearray()
+        if min(self.since_ts) < machine.safe_point:
+            return Answer(BelowSafePoint(machine.safe_point))
+        request.keys_scanned = len(self.keys)
+        for key, since_ts in zip(self.keys, self.since_ts, strict=True):
+            if leader_state.is_blocked(key, read_ts):
+                return machine.wait_for_write(key)
+            leader_state.record_read(key, read_ts)
+            row, value = machine.mvcc.get(encode_key(key), read_ts)
+            if row is not None:
+                return machine.wait_for_intent(decode_intent(key, row))
+            has_changed = machine.mvcc.has_changed(key, since_ts, read_ts)
+            states.append((0 if value is None else PRESENT) | (CHANGED if has_changed else 0))
+        return Answer(KeysChecked(read_ts, bytes(states)))

@@ -7,7 +7,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, denial_error, write_error
+from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, denial_error, is_last_chance, write_error
 from argosy.txn.client.commit.outcome import resolve_unknown
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, parse_counter
 from argosy.txn.protocol.errors import (
@@ -25,6 +25,7 @@ from argosy.txn.protocol.replies import (
     Added,
     Committed,
     ConditionFailed,
+    Locked,
     OnePhaseRejected,
     ReadResponse,
     StartTsTooOld,
@@ -143,6 +144,8 @@ class AutocommitWriter:
                     raise Aborted("the write was rolled back and not applied; retry it")
                 case None | DiskFull():
                     raise write_error(result, contended, message.key)
+                case Locked(intent) if is_last_chance(intent, deadline - router.now()):
+                    raise write_error(result, True, message.key)
                 case _:
                     # Locked and TimestampPushed changed nothing, so resend the same message (rule F1).
                     contended = True

@@ -17,6 +17,7 @@ from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, Refused
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import ETCD_SPACE
+from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -235,7 +236,7 @@ class TxnCommitter:
             result = yield from router.call(
                 first, message, remaining, result=result, follow_range_change=False, rpc_timeout=rpc_timeout
             )
-            reply = result.reply
+            reply, time_left = result.reply, deadline - router.now()
             match reply:
                 case Committed(commit_ts):
                     return txn_id, commit_ts
@@ -245,7 +246,7 @@ class TxnCommitter:
                     contended = True
                     # Without a fresh timestamp, retrying with the old one is slower but still safe (rule C1).
                     min_commit_ts = (yield from router.get_timestamps()) or min_commit_ts
-                case Locked(intent) if not (commit_set.waits_for_locks and is_lock(intent)):
+                case Locked(intent) if not is_last_chance(intent, 0.0 if commit_set.waits_for_locks else time_left):
                     contended, conflict_key = True, intent.key
                 case OnePhaseRejected() | DiskFull(_, True):  # Two-phase commit can split the writes.
                     if not result.ambiguous:
@@ -479,6 +480,11 @@ def coalesce_spans(spans: Sequence[Span], limit: int = SPANS_MAX) -> tuple[Span,
     while len(merged) > limit:
         merged = [(merged[index][0], merged[min(index + 1, len(merged) - 1)][1]) for index in range(0, len(merged), 2)]
     return tuple(merged)
+
+
+def is_last_chance(intent: Intent, seconds_left: float) -> bool:
+    """Return whether a write must give up at a lock. An attempt that its deadline cuts off has an unknown outcome."""
+    return is_lock(intent) and seconds_left < RPC_TIMEOUT_SECONDS
 
 
 def conflict_error(range_key: bytes) -> Aborted:

@@ -28,6 +28,7 @@ from argosy.ranges.base.keys import (
     COORDINATION_SPACE,
     ETCD_SPACE,
     MAX_KEY,
+    POSTGRES_DEFAULTS,
     SYSTEM_SPACE,
     format_range_key,
     is_valid_key,
@@ -48,6 +49,8 @@ from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 CHUNK_BYTES: Final = 32 << 20  # The memory of one chunk. The pipeline of writes drains after each.
 DATA_START: Final = bytes((SYSTEM_SPACE[0] + 1,))  # An empty cluster may have system keys.
 _SOURCE_BYTES: Final = 24  # A marker starts with the cluster id and the timestamp of the source.
+# `argosy start --postgres-defaults` writes its key at once.
+_IN_EMPTY_CLUSTER: Final = tuple(sorted((*NOT_RESTORED, (POSTGRES_DEFAULTS, POSTGRES_DEFAULTS + b"\x00"))))
 _SPACES_WITH_EXCLUSIONS: Final = frozenset(start[0] for start, _ in NOT_RESTORED)
 
 Chunk = tuple[bytes, list[tuple[bytes, bytes]]]  # A key space, and rows within it.
@@ -166,7 +169,7 @@ class Restore:
                 f"{int.from_bytes(marker[16:_SOURCE_BYTES], 'big')}, or restore into a new cluster"
             )
         read_ts = yield from closed_timestamp(database)
-        reader = SpanReader(database, spans_without(DATA_START, MAX_KEY, NOT_RESTORED), 0, read_ts)
+        reader = SpanReader(database, spans_without(DATA_START, MAX_KEY, _IN_EMPTY_CLUSTER), 0, read_ts)
         while not marker and not reader.done:
             if versions := (yield from reader.next_page()).versions:
                 raise BackupError(

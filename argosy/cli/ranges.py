@@ -1,12 +1,14 @@
 """The commands that show and place ranges: `argosy ranges`, `rules`, `split`, `merge` and `move`."""
 
+from contextlib import suppress
+
 import click
 
 from argosy.cli.support import notation, output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.hot_spots import describe_hot_spot
 from argosy.cli.support.json_output import range_json, settings_json
-from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, StrictFloatRange, cluster_options
+from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, StrictFloatRange, cluster_options
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import format_replicas
@@ -21,9 +23,13 @@ from argosy.ranges.placement.protocol.admin import (
 )
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from argosy.txn.protocol.errors import Unavailable
 
 RANGE_COLUMNS = ("range", "start", "end", "replicas on", "leader", "size", "requests/s")
 SPLIT_BYTES_MIN = 64 << 10  # With a smaller threshold, ranges would split endlessly.
+
+SETTING_READ_SECONDS = 2.0
+_SWITCH_TEXTS = {True: "on", False: "off", None: "unknown"}
 
 
 @click.command("ranges")
@@ -65,13 +71,16 @@ def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | Non
     type=StrictFloatRange(1.0, 1e9),
     help="Treat a node as dead after it has been silent for this long.",
 )
+@click.option("--postgres-defaults/--no-postgres-defaults", default=None, help=POSTGRES_DEFAULTS_HELP)
 @cluster_options
-def rules_command(session: AdminSession, dead_seconds: float | None, **options: int | None) -> None:
+def rules_command(
+    session: AdminSession, dead_seconds: float | None, postgres_defaults: bool | None, **options: int | None
+) -> None:
     """Show the cluster-wide settings. Each option changes one of them."""
     changes = {name: value for name, value in options.items() if value is not None}
     if dead_seconds is not None:
         changes["dead_milliseconds"] = int(dead_seconds * 1000)
-    show_or_set_rules(session, changes)
+    show_or_set_rules(session, changes, postgres_defaults)
 
 
 @click.command("split")
@@ -137,7 +146,7 @@ def range_cells(status: RangeStatus) -> tuple[object, ...]:
     )
 
 
-def show_or_set_rules(session: AdminSession, changes: dict[str, int]) -> None:
+def show_or_set_rules(session: AdminSession, changes: dict[str, int], postgres_defaults: bool | None = None) -> None:
     """Apply `changes`, if there are any, and print the cluster settings."""
     settings: ClusterSettings = session.request(GetClusterStatus()).settings
     if changes:
@@ -147,8 +156,9 @@ def show_or_set_rules(session: AdminSession, changes: dict[str, int]) -> None:
         except ValueError as error:
             raise click.ClickException(str(error)) from error
         session.request(SetSettings(settings))
+    has_defaults = _postgres_defaults(session, postgres_defaults)
     if session.as_json:
-        output.print_json(settings_json(settings))
+        output.print_json(settings_json(settings) | {"postgres_defaults": has_defaults})
         return
     split_bytes = output.format_size(settings.split_bytes) if settings.split_bytes else "off"
     split_load = f"{settings.split_load} requests/s" if settings.split_load else "off"
@@ -161,8 +171,27 @@ def show_or_set_rules(session: AdminSession, changes: dict[str, int]) -> None:
         ("balance load", "on" if settings.balance_load else "off", "ranges split and move to relieve overloaded nodes"),
         ("merge bytes", merge_bytes, "idle adjacent ranges that together are smaller merge"),
         ("dead after", dead_after, "a silent node's replicas are rebuilt on other nodes"),
+        (
+            "postgres defaults",
+            _SWITCH_TEXTS[has_defaults],
+            "PostgreSQL connections wait for locks, under READ COMMITTED",
+        ),
     )
     output.console().print(output.make_table("", ("setting", "value", "meaning"), rows))
+
+
+def _postgres_defaults(session: AdminSession, change: bool | None) -> bool | None:
+    """Apply a change of the setting, and return its value. Returns None if its range is unavailable."""
+    from argosy.runtime.postgres_defaults import has_postgres_defaults, set_postgres_defaults
+
+    with session.connect() as (connection, driver):
+        if change is not None:
+            driver.run(set_postgres_defaults(connection.core, change))
+            return change
+        connection.core.timeout = SETTING_READ_SECONDS
+        with suppress(Unavailable):
+            return driver.run(has_postgres_defaults(connection.core))
+    return None
 
 
 def split_range(session: AdminSession, key: str) -> None:

@@ -20,12 +20,13 @@ import trio
 from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
-from argosy.cli.support.options import DEFAULT_ADDRESS, StrictFloatRange
+from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, StrictFloatRange
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.log import node_log
 from argosy.gateway.process.listeners import Listeners, bound_addresses, local_address, open_listeners
 from argosy.gateway.process.supervisor import Gateways
 from argosy.node.base.config import NodeSettings
+from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
 from argosy.node.base.terminal import escape_control_chars
@@ -43,11 +44,13 @@ from argosy.node.transport.address import (
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.txn.protocol.config import retention_for
+from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
 EVENT_FLUSH_SECONDS = 1.0  # The time between two batches of cluster events in the log.
 REPAIRS_MAX = 5  # The node exits if it finds corruption more often than this within the window.
 REPAIR_WINDOW_SECONDS = 3600.0
+SETTING_RETRY_SECONDS = 10.0
 ANY_NODE = 0  # The node id to dial when the peer's id is unknown.
 
 RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
@@ -105,6 +108,7 @@ RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
     help="Tell etcd's clients to reach this node at this address. The default is --etcd-listen, with the node's own "
     "host in place of a wildcard.",
 )
+@click.option("--postgres-defaults", is_flag=True, help=POSTGRES_DEFAULTS_HELP)
 @click.option("--log-json", is_flag=True, help="Write the log as JSON lines.")
 def start_command(**options: Any) -> None:
     """Run a node until SIGINT or SIGTERM.
@@ -128,6 +132,7 @@ def run(
     retention_seconds: float,
     log_json: bool,
     etcd_advertise: str | None = None,
+    postgres_defaults: bool = False,
     **gateway_addresses: str | None,
 ) -> None:
     """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop.
@@ -152,7 +157,9 @@ def run(
         join_seconds=inf,
     )
     with node_log(log_json) as log, open_listeners(gateway_addresses, tls_dir is not None, insecure) as listeners:
-        run_gateway = partial(_run_gateway, options, listeners, gateway_addresses, etcd_advertise, log_json, log)
+        run_gateway = partial(
+            _run_gateway, options, listeners, gateway_addresses, etcd_advertise, log_json, postgres_defaults, log
+        )
         _run_node(options, seeds, log, run_gateway)
 
 
@@ -179,10 +186,13 @@ def _run_gateway(
     addresses: dict[str, str | None],
     etcd_advertise: str | None,
     log_json: bool,
+    postgres_defaults: bool,
     log: Any,
     node: LocalNode,
 ) -> AbstractContextManager[None]:
     """Return a context in which the node's gateways run."""
+    if postgres_defaults:
+        node.store.start_task(_turn_postgres_defaults_on(node, log.warning))
     if not listeners:
         return nullcontext()
     log.info("starting the gateway", **bound_addresses(listeners))
@@ -203,10 +213,24 @@ def _run_gateway(
         incarnation=node.identity.incarnation,
         cluster_id=int.from_bytes(node.identity.cluster[:8]) >> 1,
         etcd_url=etcd_url,
+        postgres_defaults=postgres_defaults,
     )
     gateways = Gateways(config, log)
     node.store.gateway_problems, monitoring_of(node.store).gateway_metrics = gateways.problems, gateways.metrics
     return gateways.running()
+
+
+def _turn_postgres_defaults_on(node: LocalNode, warn: Callable[[str], object]) -> Coro[None]:
+    """Keep trying until the cluster has the setting. A gateway does the same before its first login."""
+    from argosy.runtime.embedded import make_core
+    from argosy.runtime.postgres_defaults import set_postgres_defaults
+
+    while True:
+        try:
+            return (yield from set_postgres_defaults(make_core(node, False), True))
+        except OPERATION_ERRORS as error:
+            warn(f"--postgres-defaults is not in effect yet: {error}")
+        yield Sleep(SETTING_RETRY_SECONDS)
 
 
 def _run_node(options: NodeOptions, seeds: list[str], log: Any, run_gateway: RunGateway) -> None:

@@ -6,6 +6,7 @@ These classes add implicit transactions, lazy row fetching and locking to a SQL 
 
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from inspect import GEN_CREATED, getgeneratorstate
 from itertools import islice
 from operator import length_hint
@@ -111,9 +112,12 @@ class Connection:
         self._lock.call(self._commit)
 
     def rollback(self) -> None:
-        """Discard the open transaction, if any. This sends no request, so it works while the cluster is down."""
+        """Discard the open transaction, if any. It works while the cluster is down, and only releases locks there."""
         self.require_open()
         self._rollback_when_possible()
+        if self.session.has_unwanted_locks:
+            with suppress(NestedCall, NodeError):
+                self._lock.call(self._runner.run, self.session.release_locks())
 
     def close(self) -> None:
         """Roll back and close the connection. The last connection to a directory stops its node. Idempotent."""

@@ -85,6 +85,7 @@ ERRORS_BY_SQLSTATE: dict[str, type[Error]] = {
     "22023": ProgrammingError,
     "40001": Aborted,
     "40003": OutcomeUnknown,
+    "40P01": Aborted,
 }
 ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
     "08": Unavailable,

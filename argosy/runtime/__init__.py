@@ -12,6 +12,7 @@
 - `local_node`: startup and shutdown of a node in this process.
 - `wiring`: assembly of a node's store, state machines, services and background tasks.
 - `monitoring`: a node's answers to the queries for its metrics and health.
+- `postgres_defaults`: the cluster setting of that name.
 - `join`: the request by which a new node joins a cluster.
 - `async_entry`: the entry points of the async API, which choose between asyncio and trio.
 - `aio`: the async API over an embedded node or a connection.

@@ -114,6 +114,7 @@ def build_store(
     resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
     gc_worker, lease_keeper = GcWorker(router, resolver), LeaseKeeper(router, settings.clock_rate_error)
     tracker = SafePointTracker(router, gc_worker, retention, wall_clock, identity.cluster)
+    locks = LockEndpoint(lambda: store, router.range_cache.nodes, lease_keeper)
     resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps  # bound once, as every range stores them
 
     def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
@@ -123,14 +124,12 @@ def build_store(
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
             _learn_member_addresses(router.range_cache, catalog)
             return catalog
-        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, lease_keeper)
+        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks)
 
-    services = {**TxnCoordinator(router, resolver).services(), **controller.services}
-    sources = MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds)
-    services |= LockEndpoint(lambda: store, router.range_cache.nodes).services()
-    services |= MonitoringEndpoint(lambda: store, sources).services()
+    services = {**TxnCoordinator(router, resolver).services(), **controller.services, **locks.services()}
+    metrics = MonitoringEndpoint(lambda: store, MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds))
     services[PollWatches] = WatchEndpoint(lambda: store, resolve_intent, watch_limits or limits_for(retention))
-    hooks = _store_hooks(lambda: store, router, make_machine, services, versions or VersionGate())
+    hooks = _store_hooks(lambda: store, router, make_machine, services | metrics.services(), versions or VersionGate())
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     replicas = LocalReplicas(store, _route_updater(router, pd_members, on_pd_members_changed), silent_seconds)
     _start_tasks(store, HeartbeatSender(replicas, router.call_pd, busy_seconds, hooks.versions))

@@ -18,6 +18,7 @@ SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
 ETCD_SPACE: Final = b"\x40"
 LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
+POSTGRES_DEFAULTS: Final = SQL_SPACE + b"\x20\x21\x15"  # It exists while the cluster has `--postgres-defaults`.
 # The display names of the key spaces.
 SPACE_NAMES: Final = {
     SYSTEM_SPACE[0]: "system",

@@ -59,6 +59,7 @@ SQLSTATE_NAMES = {
     "3F000": "invalid schema name",
     "40001": "serialization failure",
     "40003": "outcome unknown",
+    "40P01": "deadlock detected",
     "42501": "permission denied",
     "42601": "syntax error",
     "42602": "invalid name",

@@ -5,11 +5,14 @@ values that describe what Argosy does anyway are accepted.
 """
 
 import re
+from functools import lru_cache
 from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 
 VALUE_CHARS_MAX = 1_000
+DURATION_UNITS = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000, "ms": 1, "us": 0.001}  # in milliseconds
+DURATION = re.compile(r"\s*([0-9]{1,12}(?:\.[0-9]{0,12})?)\s*(us|ms|s|min|h|d)?\s*")
 BOOLEANS = {
     **dict.fromkeys(("on", "true", "yes", "1", "t", "y"), "on"),
     **dict.fromkeys(("off", "false", "no", "0", "f", "n"), "off"),
@@ -112,6 +115,13 @@ _ALL_SETTINGS = SETTINGS | PRAGMAS
 def default_value(name: str) -> str:
     """Return the default of a setting or a pragma."""
     return _ALL_SETTINGS[name].default
+
+
+@lru_cache(64)
+def seconds_of(duration: str) -> float:
+    """Return the seconds of a timeout, or 0 if it is not a number with an optional unit."""
+    match = DURATION.fullmatch(duration)
+    return 0.0 if match is None else float(match[1]) * DURATION_UNITS[match[2] or "ms"] / 1_000
 
 
 def find_setting(name: str, location: int = -1, pragma: bool = False) -> Setting:

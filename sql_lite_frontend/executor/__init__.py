@@ -15,6 +15,7 @@ materialize.py   cached scans inside correlated subqueries
 bulk_insert.py   an INSERT of any size into unpublished storage
 write.py         INSERT, UPDATE and DELETE
 write_buffer.py  buffering of a statement's changes, uniqueness checks and index maintenance
+locks.py         the locks of rows and tables
 upsert.py        ON CONFLICT
 references/      foreign keys
 generation/      generated keys, and the functions of sequences

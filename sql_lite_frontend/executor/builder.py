@@ -20,9 +20,10 @@ from argosy.sql.executor.operators import (
 from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan
 from argosy.sql.executor.pushed.translation import push_aggregation, push_scan
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
-from argosy.sql.executor.query.locking import input_for
 from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
+from argosy.sql.executor.query.row_locks import build_lock
 from argosy.sql.executor.query.sets import build_lateral, build_project_set
+from argosy.sql.executor.query.single_rows import input_for
 from argosy.sql.executor.query.sort import build_sort
 from argosy.sql.executor.scan import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
 from argosy.sql.executor.spill.workspace import Workspace
@@ -134,6 +135,7 @@ def prepare(
         tuple(table_rows.used.values()),
         context.uses_session,
         param_types=tuple(param_types),
+        takes_locks=context.takes_locks,
     )
 
 
@@ -280,6 +282,8 @@ def _build_over_source(node: plan.Unary, source: OperatorFactory, instrument: In
             return build_adaptive_scan(node, source, build_operator(node.cached, instrument))
         case plan.DistinctOn():
             return build_distinct_on(node, source)
+        case plan.Lock():
+            return build_lock(node, source)
         case plan.Limit():
             return build_limit(node, source)
         case plan.Distinct():

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, tzinfo
+from math import inf
 from sys import maxsize
 from typing import Any, NamedTuple, NoReturn, Protocol, TypeVar
 
@@ -10,12 +11,15 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
-from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value
+from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value, seconds_of
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
+from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter, Counters
 from argosy.sql.storage.table_sizes import TableSizes
-from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.txn.client.locks.locker import PATIENCE_SECONDS, Locker
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.transaction import KvTransaction
 
@@ -44,11 +48,13 @@ class SessionState:
     """The state that a connection keeps between transactions. A rollback does not restore it.
 
     `settings` holds the settings and pragmas that were set. `counters` is shared with the engine's other sessions.
+    `locker` is firm if the session has PostgreSQL's isolation levels, and waits for locks without a limit of its own.
     `current_values` holds the result of `currval` by counter id, and `last_value` that of `lastval`. The mapping is
     replaced, never changed.
     """
 
     counters: Counters
+    locker: Locker
     settings: dict[str, str] = field(default_factory=dict)
     progress: Callable[[int, int | None], None] = field(default_factory=lambda: lambda done, total: None)
     current_values: Mapping[int, int] = field(default_factory=dict)
@@ -147,6 +153,8 @@ class TransactionState:
        the application has seen what was read.
     3. `deferred_checks` holds the constraint checks that wait for the commit. The list is appended to or replaced,
        but never changed otherwise, so a savepoint needs only its identity and length.
+    4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats, and `kept_reads`
+       the prefixes under which the reads of the present statement are dependencies (docs/internals/locks.md).
     """
 
     def __init__(
@@ -157,7 +165,12 @@ class TransactionState:
         session: SessionState,
         workspace: Workspace,
         table_sizes: TableSizes,
+        catalog: CatalogDependency,
     ) -> None:
+        self.catalog = transaction.state.revalidation = catalog
+        self.is_read_committed = self.has_begun = False
+        self.rechecks: list[object] = []
+        self.kept_reads: tuple[bytes, ...] = ()
         self.workspace, self.table_sizes = workspace, table_sizes
         self.transaction = transaction
         self.autocommit = autocommit
@@ -168,11 +181,32 @@ class TransactionState:
         self.modes = DEFAULT_MODES
         self.deferred_checks: list[Any] = []
         self.session_functions: Callable[..., Any] | None = None  # It is set while a statement that calls them runs.
-        self.schema: Any = None  # It is set once the catalog version has been read.
         self._reserved_ts = 0
         self.savepoints: list[SqlSavepoint] = []
         self._undo_actions: list[Callable[[], None]] = []
         self._write_memory: HeldMemory | None = None
+
+    def current_schema(self, prefetch_key: bytes | None = None) -> Coro[Schema]:
+        """Return the schema that the statement sees. `prefetch_key` may be read together with its version."""
+        return self.catalog.current(published(self.transaction), prefetch_key)
+
+    def start_statement(self) -> None:
+        """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""
+        locker, attempt = self.session.locker, published(self.transaction).state
+        if locker.is_firm and not self.has_begun:
+            is_read_committed = self.setting("transaction_isolation").startswith("read")
+            self.is_read_committed = attempt.is_read_committed = is_read_committed
+        self.has_begun, self.kept_reads, attempt.locker = True, (), locker
+        locker.patience, locker.timeout = PATIENCE_SECONDS, seconds_of(self.setting("lock_timeout")) or inf
+        if loading := as_loading(self.transaction):
+            loading.scanned_tables, loading.changed_tables = set(), []
+
+    def allow_row_locks(self) -> None:
+        """Raise 25006 if the transaction is read-only. Without PostgreSQL's defaults, it then reads without locks."""
+        if self.read_only:
+            if self.session.locker.is_firm:
+                raise SqlError("25006", "cannot lock rows in a read-only transaction", hint="use BEGIN READ WRITE")
+            published(self.transaction).state.locker = None
 
     def reserve_writes(self, count: int, size: int) -> Coro[None]:
         """Reserve memory for the buffered writes and `count` more, of `size` bytes. May wait, and raise 53200."""
@@ -192,14 +226,15 @@ class TransactionState:
         self._reserved_ts = self.session.counters.reserved_ts
         return values
 
-    def order_after_reservations(self) -> None:
-        """Make the commit follow the reservations of the values that were drawn. Call this just before the commit.
+    def prepare_commit(self) -> None:
+        """Make the commit follow the reservations of the values that were drawn, and publish no outdated schema.
 
         It could otherwise take effect at `start_ts` (rule C1), and a backup would hold rows that are ahead of their
         sequence.
         """
         if self._reserved_ts > self.transaction.start_ts > 0 and self.transaction.has_writes:
             self.transaction.require_fresh_commit()
+        self.catalog.replace_outdated_version(published(self.transaction))
 
     def environment(self) -> Environment:
         """Return the clock and the randomness for a statement that starts now."""
@@ -218,6 +253,8 @@ class TransactionState:
         if name == "transaction_read_only":
             return "on" if self.read_only else "off"
         local = self.modes.settings.get(name)
+        if local is None and name == "transaction_isolation":
+            name = "default_transaction_isolation"
         return self.session.setting(name) if local is None else local
 
     @property
@@ -277,6 +314,11 @@ class TransactionState:
         """Undo the changes since a savepoint, which stays, and remove all later ones. Raises 3B001."""
         del self.savepoints[self._find(name) + 1 :]
         self._restore(self.savepoints[-1])
+
+    def give_up_locks(self, position: int) -> None:
+        """Let go of the locks after a `lock_position`, because the transaction must roll back at least that far."""
+        if (locks := published(self.transaction).state.locks) is not None:
+            locks.restore(position)
 
     def _find(self, name: str) -> int:
         for position in reversed(range(len(self.savepoints))):

@@ -14,6 +14,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.locks import lock_current, locks_writes
 from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer, get_values
 from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
@@ -26,6 +27,7 @@ from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, tuple_getter
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import NO_KEY_UPDATE
 
 Row = tuple[Any, ...]
 StoredValues = dict[bytes, bytes | None]
@@ -43,7 +45,7 @@ class ConflictHandler:
     """The ON CONFLICT clause of one plan, compiled once."""
 
     def __init__(self, table: Table, conflict: plan.OnConflict, writer: RowWriter) -> None:
-        self._writer = writer
+        self._table, self._writer = table, writer
         self._targets = [_ConflictTarget(table, each, writer) for each in conflict.targets]
         self._updater = None if conflict.update is None else _ConflictUpdater(table, conflict.update)
         self._skips_invalid = conflict.alternative == "ignore"
@@ -87,6 +89,9 @@ class ConflictHandler:
         if self._updater is not None:
             for target in self._targets:
                 conflicting |= yield from target.find_conflicts(existing, execution.transaction)
+        if conflicting and locks_writes(execution.transaction, self._table):  # WHERE must see the newest row.
+            row_keys_taken = sorted({each.key for each in conflicting.values()})
+            yield from lock_current(execution.transaction, self._table, row_keys_taken, NO_KEY_UPDATE)
         written: Rows = []
         for row, row_keys in zip(rows, keys_per_row, strict=True):
             key = next((key for _, key in row_keys if _is_taken(key, buffer, existing)), None)

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.locks import lock_current, locks_writes
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
@@ -18,7 +19,9 @@ from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import encode_tuple
+from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
 from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
 
@@ -92,7 +95,9 @@ class WriteBuffer:
             raise SqlError("54000", message, hint="split the work into smaller transactions")
 
     def flush(self, transaction: KvTransaction) -> Coro[None]:
-        """Check uniqueness and pass all changes to the transaction. Raises 23505."""
+        """Check uniqueness and pass all changes to the transaction. Raises 23505 or StaleSnapshot."""
+        if locks_writes(transaction, self._table):
+            yield from self._lock(transaction)
         if self.conditional_deletes:
             yield from self._resolve_conditional_deletes(transaction)
         keys_to_check = [key for key in self.must_be_absent if key not in self.deletes and key not in self.known_absent]
@@ -101,6 +106,19 @@ class WriteBuffer:
             if value is not None:
                 raise unique_violation(self._table, self.must_be_absent[key], self.puts[key])
         transaction.write_many(self.deletes | self.puts)
+
+    def _lock(self, transaction: KvTransaction) -> Coro[None]:
+        """Lock the rows that change, and the unique keys that appear or go. A row's lock covers its other entries."""
+        table, puts, deletes, inner = self._table, self.puts, self.deletes, published(transaction)
+        unique = tuple(map(table.index_prefix, (table.primary_index, *(each for each in table.indexes if each.unique))))
+        removed = [key for key in deletes if key not in puts and key.startswith(unique)]
+        added = [key for key in self.must_be_absent if key not in deletes]
+        rows = [key for key in puts if key.startswith(unique[0])]
+        keys = sorted({*removed, *added, *rows, *self.conditional_deletes})
+        if keys:
+            exists = (yield from lock_current(transaction, table, keys, UPDATE if removed else NO_KEY_UPDATE)).exists
+            unwritten = (key for key in added if inner.range_key(key) not in inner.state.writes)
+            self.known_absent.update(key for key in unwritten if exists.get(inner.range_key(key)) is False)
 
     def _resolve_conditional_deletes(self, transaction: KvTransaction) -> Coro[None]:
         """Cancel the conditional deletes whose stored entry belongs to another row."""

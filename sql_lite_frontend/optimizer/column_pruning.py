@@ -49,6 +49,8 @@ def _own_inputs(node: plan.Node) -> Iterable[Expression | None] | None:
             return (node.condition,)
         case plan.Limit():
             return ()
+        case plan.Lock():
+            return (field for each in node.targets for field in each.key)
         case plan.Sort():
             return (key.field for key in node.keys)
         case plan.Materialize() | plan.DistinctOn():

@@ -83,6 +83,10 @@ def _select(node: plan.Node, required: RequiredProperties, sort: plan.Sort | Non
         case plan.Limit():
             inner = RequiredProperties(has_limit=node.limit is not None)
             return map_children(node, lambda each: _select(each, inner, None))
+        case plan.Lock():
+            return map_children(
+                node, lambda each: _select(each, RequiredProperties(has_limit=required.has_limit), None)
+            )
         case plan.Sort():
             return map_children(node, lambda each: _select(each, required, node))
         case plan.Project():

@@ -131,6 +131,12 @@ def _set_limit_hint(node: plan.Node, limit_hint: Expression) -> plan.Node:
     match node:
         case plan.Sort() | plan.Scan():
             return replace(node, limit_hint=limit_hint)
-        case plan.Project() | plan.Apply():
+        case plan.Lock() if any(each.policy == "skip" for each in node.targets) and _has_sort(node):
+            return node  # A sort drops the rows beyond its hint, which SKIP LOCKED may need.
+        case plan.Project() | plan.Apply() | plan.Lock():
             return replace(node, source=_set_limit_hint(node.source, limit_hint))
     return node
+
+
+def _has_sort(node: plan.Node) -> bool:
+    return any(isinstance(each, plan.Sort) for each in plan.walk(node))

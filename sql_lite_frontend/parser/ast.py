@@ -306,6 +306,27 @@ class OrderByItem:
 
 
 @dataclass(frozen=True, slots=True)
+class LockClause:
+    """FOR UPDATE or a variant, with the `mode` in lower case, and the aliases after OF.
+
+    `policy` is `wait`, `nowait` or `skip`.
+    """
+
+    mode: str
+    tables: tuple[str, ...]
+    policy: str
+
+
+@dataclass(frozen=True, slots=True)
+class LockTables:
+    """A LOCK TABLE statement, with the `mode` in lower case."""
+
+    tables: tuple[TableName, ...]
+    mode: str
+    nowait: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Select:
     """A single SELECT."""
 
@@ -323,6 +344,7 @@ class Select:
     windows: tuple[tuple[str, Window], ...] = ()
     dialect: Dialect = Dialect.ARGOSY
     grouping_sets: tuple[tuple[int, ...], ...] = ()  # for each set, the positions of its keys in `group_by`
+    locks: tuple[LockClause, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ A WITH query is inlined at each use, and each use counts towards the statement's
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 
 from argosy.sql.base.errors import SqlError
@@ -155,9 +156,6 @@ class QueryParser(QueryBudget):
     def _select(self, parsed: exp.Expr) -> ast.Select:
         clauses = ("expressions", "from_", "joins", "where", "group", "having", "distinct", "windows", "with_")
         check_args(parsed, "SELECT", *clauses, *TRAILING_CLAUSES, "locks")
-        # FOR UPDATE needs no lock, because a transaction is aborted if a row that it read changes before it writes.
-        for lock in parsed.args.get("locks") or ():
-            check_args(lock, "FOR UPDATE", "update", "key", "expressions", "wait")
         distinct = parsed.args.get("distinct")
         distinct_on = () if distinct is None else self._distinct_on(distinct)
         source = parsed.args.get("from_")
@@ -175,7 +173,8 @@ class QueryParser(QueryBudget):
             (parse_identifier(each.this), expressions.parse_window(each)) for each in parsed.args.get("windows") or ()
         )
         trailing, is_distinct = self._trailing_clauses(parsed), distinct is not None and not distinct_on
-        return ast.Select(outputs, first, joined, where, group, having, *trailing, is_distinct, distinct_on, windows)
+        select = ast.Select(outputs, first, joined, where, group, having, *trailing, is_distinct, distinct_on, windows)
+        return replace(select, locks=tuple(map(_lock_clause, parsed.args.get("locks") or ())))
 
     def _distinct_on(self, parsed: exp.Expr) -> tuple[ast.Expression, ...]:
         check_args(parsed, "DISTINCT", "on")
@@ -312,3 +311,11 @@ def _parse_alias(parsed: exp.Expr) -> tuple[str, tuple[str, ...]]:
     check_args(alias, "an alias", "this", "columns")
     columns = tuple(parse_identifier(each) for each in alias.args.get("columns") or ())
     return ("" if alias.this is None else parse_identifier(alias.this)), columns
+
+
+def _lock_clause(parsed: exp.Expr) -> ast.LockClause:
+    check_args(parsed, "FOR UPDATE", "update", "key", "expressions", "wait")
+    mode = (("share", "key share"), ("update", "no key update"))[bool(parsed.args.get("update"))]
+    wait = parsed.args.get("wait")
+    policy = "nowait" if wait is True else "skip" if wait is False else "wait"
+    return ast.LockClause(mode[bool(parsed.args.get("key"))], tuple(each.name for each in parsed.expressions), policy)

@@ -11,12 +11,12 @@ Definition = (
     ast.CreateTable | changes.CreateTableLike | changes.SchemaChange | TypeChange | ast.CreateSequence
     | ast.AlterSequence | ast.DropSequence | changes.EmptySchema | changes.NoChange
 )  # fmt: skip
-Control = ast.TransactionStmt | ast.SubtransactionStmt | ast.SetConstraints | ast.SettingStmt
+Control = ast.TransactionStmt | ast.SubtransactionStmt | ast.SetConstraints | ast.SettingStmt | ast.LockTables
 Inspection = ast.Explain | ast.Show | ast.ForeignKeyCheck
 # The statements that sql_lite_frontend/postgres/commands/handlers.py executes by itself.
 PostgresCommand = (
     pg.DeclareCursor | pg.Fetch | pg.CloseCursor | pg.Prepare | pg.Execute | pg.Deallocate | pg.Discard | pg.Copy
-    | pg.CreateDatabase | pg.DropDatabase | pg.NoEffect | pg.Refused | pg.Unparsed | Block
+    | pg.CreateDatabase | pg.AlterDatabase | pg.DropDatabase | pg.NoEffect | pg.Refused | pg.Unparsed | Block
 )  # fmt: skip
 Statement = Planned | Definition | Control | Inspection | PostgresCommand
 Tagged = tuple[Statement, str]  # a statement and its command tag in PostgreSQL's protocol

@@ -69,6 +69,7 @@ class PlanContext:
     extra_params: int = 0
     environment_parameter: Parameter | None = None
     uses_session: bool = False
+    takes_locks: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
 

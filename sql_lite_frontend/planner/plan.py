@@ -365,6 +365,26 @@ class Limit(PassThrough):
 
 
 @dataclass(frozen=True, slots=True)
+class LockTarget:
+    """A table whose rows a query locks, with the fields of its primary key. The rest is as in `ast.LockClause`."""
+
+    table: Table
+    key: tuple[Field, ...]
+    mode: str
+    policy: str
+
+
+@dataclass(frozen=True, slots=True)
+class Lock(PassThrough):
+    """The source rows, once they are locked. The `limit` and `offset` of the query bound their number."""
+
+    source: "Node"
+    targets: tuple[LockTarget, ...]
+    limit: Expression | None = None
+    offset: Expression | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class DistinctOn(PassThrough):
     """The first of each run of source rows with equal `keys`."""
 
@@ -633,7 +653,7 @@ class Delete:
 
 Leaf = Scan | Values | SystemScan | Series | WorkTable
 CachedScan = Materialize | AdaptiveScan
-Unary = Project | Filter | Sort | Limit | GroupBy | Window | Distinct | DistinctOn | ProjectSet | CachedScan
+Unary = Project | Filter | Sort | Limit | Lock | GroupBy | Window | Distinct | DistinctOn | ProjectSet | CachedScan
 Binary = Join | SetOperation | Recursive
 Correlated = Apply | Lateral
 Node = Leaf | Unary | Binary | Correlated  # the nodes that produce rows
@@ -659,9 +679,11 @@ def walk(node: Root) -> Iterator[Root]:
 
 
 def is_volatile(part: object) -> bool:
-    """Return whether a plan, or any part of one, has a volatile expression."""
+    """Return whether a plan, or any part of one, has a volatile expression or takes locks."""
     if isinstance(part, Expression):
         return nodes.is_volatile(part)
+    if isinstance(part, Lock):
+        return True
     if isinstance(part, tuple):
         return any(map(is_volatile, part))
     if isinstance(part, Table | Index) or not is_dataclass(part):
@@ -699,6 +721,7 @@ class PreparedPlan:
     table_sizes: tuple[tuple[Table, int], ...] = ()
     uses_session: bool = False
     param_types: tuple[TypeInfo, ...] = ()
+    takes_locks: bool = False  # whether it has a locking clause
 
     @property
     def write(self) -> Write:

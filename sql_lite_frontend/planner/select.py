@@ -17,6 +17,7 @@ from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.from_clause import FromPlanner
 from argosy.sql.planner.query.generators import plan_recursive
 from argosy.sql.planner.query.grouping_sets import GroupingSets, with_nullable_keys
+from argosy.sql.planner.query.locking import lock_targets, with_locking_subqueries
 from argosy.sql.planner.query.outputs import expand_stars, finish_query, output_field, output_names, resolve_ordinal
 from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
 from argosy.sql.planner.query.windows import WindowPlanner
@@ -28,7 +29,7 @@ def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope |
     """Plan a query or, with `outer_scope`, a subquery. Raises SqlError with the position in the text."""
     match query:
         case ast.Select():
-            return SelectPlanner(context, query, outer_scope).build()
+            return SelectPlanner(context, with_locking_subqueries(query) if query.locks else query, outer_scope).build()
         case ast.RecursiveQuery():
             return plan_recursive(context, query, outer_scope)
         case ast.Values():
@@ -77,6 +78,7 @@ class SelectPlanner:
         if select.where is not None:
             condition = self._row_binder.bind_condition(select.where)
             source = plan.Filter(self._row_binder.attach_applies(source), condition)
+        locks = lock_targets(self._context, select, source) if select.locks else ()
         outputs = expand_stars(select.outputs, self._scope)
         self._set_calls.clause = self._row_binder
         keys = [self._add_group_key(each, outputs) for each in select.group_by]
@@ -87,7 +89,10 @@ class SelectPlanner:
         select, order, distinct_keys = self._bind_order(outputs, expressions)
         self._windows.allowed = False
         having = None if select.having is None else self._group_binder.bind_condition(select.having)
-        if not (keys or select.grouping_sets or self._aggregates or having is not None):
+        is_grouped = bool(keys or select.grouping_sets or self._aggregates or having is not None)
+        if locks and (is_grouped or select.distinct or distinct_keys or self._windows.results):
+            source, locks = plan.Lock(source, locks), ()  # PostgreSQL refuses these. They lock all that they read.
+        if not is_grouped:
             source = self._windows.attach(self._group_binder.attach_applies(source), lambda each: each)
         else:
             if not select.grouping_sets:
@@ -99,7 +104,9 @@ class SelectPlanner:
         if distinct_keys and self._select.order_by and self._set_calls.can_follow(order):
             source, distinct_keys = distinct_on(source, order, select.order_by, distinct_keys), 0
         source = self._set_calls.attach(source)
-        return finish_query(source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys)
+        return finish_query(
+            source, expressions, output_names(outputs), order, select, self._row_binder, distinct_keys, locks
+        )
 
     def _bind_outputs(self, outputs: list[ast.SelectItem]) -> list[Expression]:
         self._aggregate_binder.repeats_volatile = self._windows.repeats_volatile = True

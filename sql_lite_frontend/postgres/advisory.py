@@ -1,13 +1,16 @@
-"""Exclusive advisory locks. Each is a lock of the cluster (txn/recipes/lock.py), so it excludes all gateways."""
+"""Advisory locks. Each is a lock of the cluster (txn/recipes/lock.py), so it excludes all gateways."""
 
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.errors import SqlError
-from argosy.txn.client.database import KvDatabase
+from argosy.sql.session.result import deadlock_error
+from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import LeaseExpired, LockLost, PermissionDenied
-from argosy.txn.recipes.lock import Contender
+from argosy.txn.contention.lock_messages import PARTY_BYTES
+from argosy.txn.protocol.errors import ClusterTooOld, LeaseExpired, LockLost, PermissionDenied
+from argosy.txn.recipes.lock import Contender, Sharing
 from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK
 
 ADVISORY_LOCKS_MAX = 256  # per session
@@ -17,59 +20,81 @@ Key = tuple[int, ...]
 
 @dataclass(slots=True)
 class _Hold:
-    """A lock that the session holds or waits for. `count` is the number of times that it took it for the session."""
+    """A lock that the session holds or waits for.
+
+    `counts` has the number of times that it took it for the session: exclusive ones first, then shared ones. An
+    exclusive hold also serves for shared requests, and stays exclusive until all are undone.
+    """
 
     contender: Contender
-    count: int = 0
+    counts: list[int] = field(default_factory=lambda: [0, 0])
     for_transaction: bool = False
+
+    @property
+    def is_wanted(self) -> bool:
+        return self.for_transaction or any(self.counts)
 
 
 class AdvisoryLocks:
-    """The locks of one session.
+    """The locks of one session, by their key and whether they are shared.
 
     1. A lock is in `holds` from before its first request, so that `release_unused` finds it after an interruption.
     2. `version` changes with every lock that is taken or given up.
     """
 
-    def __init__(self, database: KvDatabase, database_id: int) -> None:
-        self._database = database
+    def __init__(self, locker: Locker, database_id: int) -> None:
+        self._locker = locker
         self._prefix = f"{ADVISORY_LOCKS}{database_id}/" if database_id else ADVISORY_LOCKS
-        self.holds: dict[Key, _Hold] = {}
+        self.holds: dict[tuple[Key, bool], _Hold] = {}
         self.version = 0
 
-    def acquire(self, key: Key, for_transaction: bool, wait: bool, timeout: float) -> Coro[bool]:
+    def acquire(self, key: Key, is_shared: bool, for_transaction: bool, wait: bool, timeout: float) -> Coro[bool]:
         """Take a lock for the transaction, or else for the session. A `timeout` of 0 means no limit.
 
-        Returns False if it is taken and the caller does not `wait`. Raises 55P03 after the timeout, and for a lock that
-        the session has lost. Taking that again would hide from the session that another may have had it meanwhile.
+        Returns False if it is taken and the caller does not `wait`. Raises 40P01, and 55P03 after the timeout and for a
+        lock that the session has lost. Taking that again would hide that another session may have had it meanwhile.
         """
         yield from self.release_unused()
-        hold = self.holds.get(key)
+        hold = self.holds.get((key, is_shared)) or self.holds.get((key, False))
         is_new = hold is None
         if hold is None:
             if len(self.holds) >= ADVISORY_LOCKS_MAX:
                 raise SqlError("53200", f"a session can hold at most {ADVISORY_LOCKS_MAX} advisory locks")
-            name = self._prefix + ",".join(map(str, key))
-            hold = self.holds[key] = _Hold(Contender(self._database, LOCK, name))
+            hold = self.holds[key, is_shared] = _Hold(self._new_contender(key, is_shared))
             if not (yield from _wait_for(hold.contender, (timeout or None) if wait else 0)):
-                del self.holds[key]
+                del self.holds[key, is_shared]
                 if wait:
                     raise SqlError("55P03", "canceling statement due to lock timeout")
                 return False
         if not (is_new and hold.contender.held) and not (yield from hold.contender.confirm()):
             raise lock_lost(LockLost(f"{hold.contender.description} is no longer held"))
         self.version += 1
-        hold.count += not for_transaction
+        hold.counts[is_shared] += not for_transaction
         hold.for_transaction |= for_transaction
         return True
 
-    def unlock(self, key: Key) -> Coro[bool]:
+    def _new_contender(self, key: Key, is_shared: bool) -> Contender:
+        locker, numbers = self._locker, ",".join(map(str, key))
+        sharing, wait_id = Sharing(is_shared, locker.party), locker.next_number()
+
+        def find_deadlock(value: bytes) -> Coro[None]:
+            blocker = Sharing.decode(value).party
+            with suppress(ClusterTooOld):
+                if len(blocker) == PARTY_BYTES and (cycle := (yield from locker.find_deadlock(wait_id, (blocker,)))):
+                    raise deadlock_error(f"advisory lock {numbers}", cycle)
+
+        contender = Contender(locker.database, LOCK, self._prefix + numbers, value=sharing.encode())
+        contender.waits_for, contender.on_wait = sharing.is_excluded_by, find_deadlock
+        return contender
+
+    def unlock(self, key: Key, is_shared: bool) -> Coro[bool]:
         """Undo one session-level `acquire`. Returns False if there was none, or if the lock was lost meanwhile."""
-        hold = self.holds.get(key)
-        if hold is None or not hold.count:
+        candidates = (self.holds.get((key, each)) for each in (is_shared, False))
+        hold = next((each for each in candidates if each is not None and each.counts[is_shared]), None)
+        if hold is None:
             return False
         was_held = hold.contender.held
-        hold.count -= 1
+        hold.counts[is_shared] -= 1
         self.version += 1
         yield from self.release_unused()
         return was_held
@@ -77,7 +102,7 @@ class AdvisoryLocks:
     def unlock_all(self) -> Coro[bool]:
         """Undo all session-level locks."""
         for hold in self.holds.values():
-            hold.count = 0
+            hold.counts = [0, 0]
             self.version += 1
         yield from self.release_unused()
         return True
@@ -89,13 +114,13 @@ class AdvisoryLocks:
 
     def release_unused(self) -> Coro[None]:
         """Remove the locks that the session no longer wants. An interruption does not stop their removal."""
-        unused = [key for key, hold in self.holds.items() if not hold.count and not hold.for_transaction]
+        unused = [key for key, hold in self.holds.items() if not hold.is_wanted]
         if unused:
             yield from Gather(tuple(self.holds.pop(key).contender.entry.remove() for key in unused))
 
     def fence(self, transaction: KvTransaction) -> Coro[None]:
         """Let a transaction commit only while the session has all its locks, which an outage can take away."""
-        contenders = [hold.contender for hold in self.holds.values() if hold.count or hold.for_transaction]
+        contenders = [hold.contender for hold in self.holds.values() if hold.is_wanted]
         if any(transaction.start_ts < each.token for each in contenders):
             yield from transaction.refresh()  # A guard cannot see a lock that is younger than the snapshot.
         for contender in contenders:

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, NoReturn
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.settings import seconds_of
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.postgres.advisory import Key
-from argosy.sql.postgres.settings.definitions import seconds_of
 
 if TYPE_CHECKING:
     from argosy.sql.postgres.state import PostgresState
 
 VOID = ""
 SLEEP_SECONDS_MAX = 1e9
-_SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock")
+_SESSION_LOCKS = ("pg_advisory_lock", "pg_try_advisory_lock", "pg_advisory_lock_shared", "pg_try_advisory_lock_shared")
 
 
 class PostgresCalls:
@@ -52,7 +52,7 @@ class PostgresCalls:
         for (name, key), results in self._results.items():
             while name in _SESSION_LOCKS and len(results) > self._replayed.get((name, key), 0):
                 if results.pop():
-                    yield from self._session.locks.unlock(key)
+                    yield from self._session.locks.unlock(key, name.endswith("_shared"))
 
     def _sleep(self) -> Coro[None]:
         if (seconds := min(self._owed, SLEEP_SECONDS_MAX) - self._slept) > 0:
@@ -75,17 +75,17 @@ class PostgresCalls:
         if position == len(results):
             wait(partial(self._use_lock, name, arguments, state))
         self._replayed[name, arguments] = position + 1
-        return results[position] if "try" in name or name.endswith("unlock") else VOID
+        return results[position] if "try" in name or name.removesuffix("_shared").endswith("unlock") else VOID
 
     def _use_lock(self, name: str, key: Key, state: TransactionState) -> Coro[None]:
         yield from self._sleep()
-        locks = self._session.locks
+        locks, is_shared = self._session.locks, name.endswith("_shared")
         if name == "pg_advisory_unlock_all":
             result = yield from locks.unlock_all()
-        elif name == "pg_advisory_unlock":
-            if not (result := (yield from locks.unlock(key))):
-                self._session.warn("you don't own a lock of type ExclusiveLock")
+        elif "unlock" in name:
+            if not (result := (yield from locks.unlock(key, is_shared))):
+                self._session.warn(f"you don't own a lock of type {'ShareLock' if is_shared else 'ExclusiveLock'}")
         else:
             timeout = seconds_of(state.setting("lock_timeout"))
-            result = yield from locks.acquire(key, "xact" in name, "try" not in name, timeout)
+            result = yield from locks.acquire(key, is_shared, "xact" in name, "try" not in name, timeout)
         self._results.setdefault((name, key), []).append(result)

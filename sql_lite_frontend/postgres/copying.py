@@ -28,8 +28,7 @@ from argosy.sql.postgres.statements import cached_statement
 from argosy.sql.postgres.transactions import Transactions
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.loading import prepare_load
-from argosy.sql.session.planned import current_schema, execute_batches
-from argosy.sql.session.resources import EngineResources
+from argosy.sql.session.planned import execute_batches
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Column, Table
 from argosy.sql.storage.unpublished.transaction import as_loading
@@ -50,8 +49,8 @@ def _options(statement: Copy, style: TextStyle) -> CopyOptions | None:
     return None
 
 
-def _find_table(name: ast.TableName, engine: EngineResources, state: TransactionState) -> Coro[Table | None]:
-    schema = yield from current_schema(engine, state)
+def _find_table(name: ast.TableName, state: TransactionState) -> Coro[Table | None]:
+    schema = yield from state.current_schema()
     return (yield from schema.table(state.transaction, name.name)) if name.schema in ("", "public") else None
 
 
@@ -113,7 +112,7 @@ def start_copy_out(
     """Run the query of a COPY TO in the open transaction, and return its encoder and its result."""
     options, query = _options(statement, style), statement.query
     if statement.table is not None:
-        table = yield from transactions.within(partial(_find_table, statement.table, transactions.engine))
+        table = yield from transactions.within(partial(_find_table, statement.table))
         if table is None:
             columns: Sequence[Any] = statement.columns or [ast.Star("")]
         else:
@@ -198,9 +197,9 @@ class CopyIn:
     def _start(self, state: TransactionState) -> Coro[None]:
         name = self._statement.table
         assert name is not None, "COPY FROM names a table"
-        table = yield from _find_table(name, self._engine, state)
+        table = yield from _find_table(name, state)
         if table is None:
-            schema = yield from current_schema(self._engine, state)
+            schema = yield from state.current_schema()
             if kind := (yield from schema.kind_of(state.transaction, name.name)):
                 raise SqlError("42809", f'cannot copy to {kind} "{name.name}"')
             raise SqlError("42P01", f'relation "{name.name}" does not exist')

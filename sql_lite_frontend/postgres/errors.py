@@ -25,6 +25,8 @@ _WORDINGS = {
     ),
 }
 _REWORDED_CHARS_MAX = 400
+_RETRY_HINT = "The transaction might succeed if retried."
+_DEFAULTS_HINT = "After `argosy rules --postgres-defaults`, writers wait for each other under READ COMMITTED instead."
 
 
 class Notice(NamedTuple):
@@ -35,11 +37,14 @@ class Notice(NamedTuple):
     message: str
 
 
-def client_error(error: SqlError, offset: int | None = None, committing: bool = False) -> SqlError:
+def client_error(
+    error: SqlError, offset: int | None = None, committing: bool = False, has_defaults: bool = True
+) -> SqlError:
     """Return a copy of `error` with PostgreSQL's wording, for a statement that starts at `offset` in the client's text.
 
     An outage is a serialization failure unless a commit was sent and its outcome is unknown. Nothing was written
     then, so the client can retry, whereas it would drop its connection after an error of class 08.
+    `has_defaults` is false without `--postgres-defaults`.
     """
     (state, message), hint, fields = error.postgres_wording, error.hint, dict(error.fields)
     if state == "08006" and "disk" in message:
@@ -48,7 +53,7 @@ def client_error(error: SqlError, offset: int | None = None, committing: bool = 
         state, fields["detail"], hint = "40001", message, "The transaction did not commit. Retry it."
         message = "could not serialize access because part of the cluster is unavailable"
     elif state == "40001" and "detail" not in fields:
-        fields["detail"], hint = message, "The transaction might succeed if retried."
+        fields["detail"], hint = message, _RETRY_HINT if has_defaults else f"{_RETRY_HINT} {_DEFAULTS_HINT}"
         message = "could not serialize access due to concurrent update"
     elif '"' not in message and len(message) <= _REWORDED_CHARS_MAX:
         matches = ((re.fullmatch(pattern, message), form) for pattern, form in _WORDINGS.get(state, ()))

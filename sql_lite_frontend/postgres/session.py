@@ -10,6 +10,7 @@ from argosy.sql.base.datatypes.definition import Reader, Writer
 from argosy.sql.base.datatypes.pg_types import text_decoder, type_of_oid
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
+from argosy.sql.base.settings import seconds_of
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.expression.compiler import Rows
@@ -21,12 +22,13 @@ from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.engine import PostgresEngine, RunElsewhere
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.portals import NamedObjects, Portal
-from argosy.sql.postgres.settings.definitions import REPORTED, display_name, seconds_of
+from argosy.sql.postgres.settings.definitions import REPORTED, display_name
 from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import Prepared, undescribed
 from argosy.sql.postgres.templates import TemplateUse
 from argosy.sql.postgres.transactions import Start, Transactions
+from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings
 
 T = TypeVar("T")
 MARKED_SAVEPOINTS_MAX = 16  # A mark copies the savepoints, so beyond this number the previous mark stays.
@@ -49,11 +51,12 @@ class PostgresSession:
         backend_pid: int,
         options: Mapping[str, str],
         backend: Backend | None = None,
+        login: LoginSettings = RELEASED_BEHAVIOR,
     ) -> None:
         """Apply the `options` of the startup packet. `backend` has the user's rights, by default an admin's."""
         backend = backend or Backend()
         self._engine, self._objects = engine, NamedObjects()
-        self._state = state = PostgresState(engine, user, backend.is_admin, options)
+        self._state = state = PostgresState(engine, user, backend.is_admin, options, backend_pid, login)
         state.backend = replace(
             backend,
             user=user,
@@ -168,7 +171,7 @@ class PostgresSession:
             rows = yield from portal.cursor.read(limit or FETCH_ALL)
             yield from self._engine.workspace.pace(len(rows))
         except SqlError as error:
-            raise client_error(error, portal.prepared.offset, self._transactions.committing) from None
+            raise self._client_error(error, portal.prepared.offset) from None
         return rows
 
     def copy_data(self, portal: Portal, data: bytes) -> Coro[None]:
@@ -186,7 +189,10 @@ class PostgresSession:
         try:
             return (yield from coroutine)
         except SqlError as error:
-            raise client_error(error, offset, self._transactions.committing) from None
+            raise self._client_error(error, offset) from None
+
+    def _client_error(self, error: SqlError, offset: int | None) -> SqlError:
+        return client_error(error, offset, self._transactions.committing, self._state.locker.is_firm)
 
     # -- Transactions ------------------------------------------------------------------------------------------------
 
@@ -201,13 +207,14 @@ class PostgresSession:
         """Whether `sync` has anything to do."""
         transactions = self._transactions
         if transactions.explicit:
-            return False
+            return transactions.has_unwanted_locks
         return transactions.state is not None or bool(self._objects.portals.by_name) or transactions.needs_clean_up
 
     def sync(self) -> Coro[None]:
         """Commit the implicit transaction, if there is one, and close its portals."""
         transactions = self._transactions
         if transactions.explicit:
+            yield from transactions.release_locks()
             return
         if transactions.state is None:
             self._objects.end_transaction(committed=False)
@@ -266,6 +273,10 @@ class PostgresSession:
         return True
 
     # -- Settings ----------------------------------------------------------------------------------------------------
+
+    def warn(self, message: str) -> None:
+        """Send a warning with the next answer."""
+        self._state.warn(message)
 
     def _setting(self, name: str) -> str:
         return (self._transactions.state or self._state).setting(name)

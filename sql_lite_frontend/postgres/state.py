@@ -22,11 +22,14 @@ from argosy.sql.postgres.settings.definitions import (
 )
 from argosy.sql.postgres.settings.formats import TextStyle
 from argosy.sql.session.resources import EngineResources
+from argosy.sql.storage.login_settings import LoginSettings
+from argosy.txn.client.locks.locker import Locker
 
 CUSTOM_SETTINGS_MAX = 256
 NOTICES_MAX = 1_000  # per statement
 SAVED_SETTINGS_BYTES_MAX = 32 << 20  # the older values that the savepoints of one transaction keep
 _ENTRY_BYTES = 40
+_TRANSACTION_MODES = ("transaction_read_only", "transaction_isolation")
 _AT_COMMIT = "="  # No name starts with this.
 
 
@@ -39,18 +42,28 @@ class PostgresState(SessionState):
        adds a second entry there under the prefix `_AT_COMMIT`, which `commit_settings` moves to `settings`.
     """
 
-    def __init__(self, engine: EngineResources, user: str, is_admin: bool, options: Mapping[str, str]) -> None:
-        """Apply the options of the startup packet. Raises SqlError."""
-        super().__init__(
-            engine.counters, DEFAULTS | {"session_authorization": user, "is_superuser": "on" if is_admin else "off"}
-        )
-        self.locks = AdvisoryLocks(engine.database, engine.database_id)
+    def __init__(
+        self,
+        engine: EngineResources,
+        user: str,
+        is_admin: bool,
+        options: Mapping[str, str],
+        process_id: int,
+        login: LoginSettings,
+    ) -> None:
+        """Apply the settings of the database, and then the options of the startup packet. Raises SqlError."""
+        settings = DEFAULTS | {"session_authorization": user, "is_superuser": "on" if is_admin else "off"}
+        if login.postgres_defaults:
+            settings["default_transaction_isolation"] = "read committed"
+        super().__init__(engine.counters, Locker(engine.database, login.postgres_defaults, process_id), settings)
+        engine.counters.honors_cache = login.postgres_defaults
+        self.locks = AdvisoryLocks(self.locker, engine.database_id)
         self.calls = self.own_calls = PostgresCalls(self)
         self.user = user
         self.notices: list[Notice] = []
         self.reset_values = self.settings
         self.saved_bytes = 0
-        for name, value in startup_settings(options):
+        for name, value in (*login.database_settings, *startup_settings(options)):
             self.set_config(name, value, False, None)
         self.reset_values = self.settings
 
@@ -66,15 +79,20 @@ class PostgresState(SessionState):
             if missing_ok:
                 return None
             raise unrecognized(name)
-        if state is None and name == "transaction_read_only":
-            name = "default_transaction_read_only"
+        if state is None and name in _TRANSACTION_MODES:
+            name = f"default_{name}"
         return (state or self).setting(name)
 
     def set_config(self, name: str, value: str | None, local: bool, state: TransactionState | None) -> str:
         """Check a value and assign it, or reset the setting for None. Returns the standard spelling of the value."""
         name = name.lower()
         require_settable(name)
-        value = self.reset_values.get(name, "") if value is None else standard_value(name, value, self.user)
+        if value is None:
+            value = self.reset_values.get(f"default_{name}" if name == "transaction_isolation" else name, "")
+        else:
+            value = standard_value(name, value, self.user, self.locker.is_firm)
+        if name == "transaction_isolation" and state is not None and state.has_begun and value != state.setting(name):
+            raise SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query")
         if name not in self.settings:
             if len(self.settings) >= len(DEFAULTS) + CUSTOM_SETTINGS_MAX:
                 raise SqlError("54000", f"a session can have at most {CUSTOM_SETTINGS_MAX} custom settings")
@@ -84,7 +102,7 @@ class PostgresState(SessionState):
 
     def assign(self, name: str, value: str, local: bool, state: TransactionState | None) -> None:
         """Give a setting a checked value. A `local` one has no effect outside a transaction."""
-        local = local or name == "transaction_read_only"
+        local = local or name in _TRANSACTION_MODES
         if state is None:
             if not local:
                 self.settings = self.settings | {name: value}
@@ -102,7 +120,7 @@ class PostgresState(SessionState):
         for name in self.settings:
             value = self.reset_values.get(name, "")
             is_changed = value != self.settings[name] or (state is not None and name in state.modes.settings)
-            if is_changed and name not in READ_ONLY and name != "transaction_read_only":
+            if is_changed and name not in READ_ONLY and name not in _TRANSACTION_MODES:
                 self.assign(name, value, False, state)
 
     def commit_settings(self, state: TransactionState) -> None:

@@ -18,7 +18,7 @@ from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.statement import Planned, Statement
 from argosy.sql.parser.utility.postgres_ast import DeclareCursor
 from argosy.sql.postgres.errors import result_type_changed
-from argosy.sql.session.planned import PLANNED_STATEMENTS, build_plan, current_schema
+from argosy.sql.session.planned import PLANNED_STATEMENTS, build_plan
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 
@@ -100,7 +100,7 @@ def planned_part(statement: Statement | None) -> Planned | None:
 
 def describe_plan(prepared: Prepared, engine: EngineResources, state: TransactionState) -> Coro[None]:
     """Plan the statement, and fill in its types. Raises SqlError."""
-    parsed, schema = prepared.parsed, (yield from current_schema(engine, state))
+    parsed, schema = prepared.parsed, (yield from state.current_schema())
     statement = planned_part(parsed.statement)
     assert parsed.plan_key is not None, "a PostgreSQL statement has a key for its plan"
     compiled: Executable | None = schema.plans.get(parsed.plan_key)

@@ -32,7 +32,7 @@ from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility.postgres_ast import Unparsed
 from argosy.sql.planner import plan
 from argosy.sql.postgres.statements import Prepared, cached_statement, undescribed
-from argosy.sql.session.planned import current_schema, prepare_statement
+from argosy.sql.session.planned import prepare_statement
 from argosy.sql.session.resources import EngineResources
 
 LIST_ITEMS_MAX = 16  # A longer IN list is faster as a set of constants.
@@ -124,7 +124,7 @@ class Templates:
 
 def plan_template(template: Template, engine: EngineResources, state: TransactionState) -> Coro[TemplatePlan]:
     """Plan a template under the transaction's catalog version."""
-    schema, source = (yield from current_schema(engine, state)), template.source
+    schema, source = (yield from state.current_schema()), template.source
     if template.plan is not None and template.plan.version == schema.version:
         return template.plan
     if not schema.caching or schema.version is None:

@@ -20,7 +20,7 @@ from argosy.sql.storage.unpublished.transaction import as_loading
 from argosy.sql.storage.versions import POSTGRES_VERSION
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted, LockLost, Unavailable
+from argosy.txn.protocol.errors import Aborted, Deadlock, LockLost, Unavailable
 
 T = TypeVar("T")
 Check = Callable[[Result], None]
@@ -46,6 +46,8 @@ class Transactions(Session):
        `_retries` holds the transaction's priority and its places in the queues of contended keys, which serve the next
        attempt whether the gateway or the client makes it.
     """
+
+    survives_deadlock = True
 
     def __init__(self, engine: SqlEngine, settings: PostgresState) -> None:
         super().__init__(engine)
@@ -126,7 +128,9 @@ class Transactions(Session):
     def _has_read_nothing(self) -> bool:
         assert self.transaction is not None, "a transaction is open"
         state, version_key = self.transaction.state, self.transaction.range_key(VERSION_KEY)
-        return not (state.writes or state.spans) and state.reads.keys() <= {version_key}
+        return not (state.writes or state.spans or state.locks or state.is_read_committed) and state.reads.keys() <= {
+            version_key
+        }
 
     def within(self, body: Callable[[TransactionState], Coro[T]], writes: bool = False) -> Coro[T]:
         """Run `body` in the open transaction, or else in one of its own. Raises SqlError."""
@@ -147,7 +151,9 @@ class Transactions(Session):
         try:
             return (yield from super()._run_in_transaction(body, writes))
         except Aborted as error:
-            self._conflict = None if self.transaction is None else (self.transaction, error)
+            self._conflict = (
+                None if self.transaction is None or isinstance(error, Deadlock) else (self.transaction, error)
+            )
             raise
 
     def _run_with_retries(self, attempt: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
@@ -177,6 +183,10 @@ class Transactions(Session):
         self.committing, self.interruption, self._conflict = False, None, None
         if self.explicit:
             self.in_error = True
+            if (state := self.state) is not None:  # As in PostgreSQL, others need not wait for the client's ROLLBACK.
+                state.give_up_locks(state.savepoints[-1].writes.lock_position if state.savepoints else 0)
+                if not state.savepoints:
+                    self._locks.end_transaction()
         else:
             self.rollback()
 
@@ -199,8 +209,10 @@ class Transactions(Session):
             self.begin()
             self._settings.saved_bytes = 0
 
-    def set_access_mode(self, read_only: bool | None) -> None:
-        """Apply READ ONLY or READ WRITE. Raises 25001 if it is too late to allow writes."""
+    def set_modes(self, read_only: bool | None, isolation: str) -> None:
+        """Apply an access mode and an isolation level, if they are given. Raises 25001 if it is too late for one."""
+        if isolation:
+            self._settings.set_config("transaction_isolation", isolation, True, self.state)
         state = self.state
         if read_only is False and state is not None and state.read_only and not self.is_fresh:
             raise SqlError("25001", "transaction read-write mode must be set before any query")
@@ -259,9 +271,19 @@ class Transactions(Session):
         self._locks.end_transaction()
 
     @property
+    def has_unwanted_locks(self) -> bool:
+        """Whether `release_locks` has anything to do."""
+        return super().has_unwanted_locks or not all(each.is_wanted for each in self._locks.holds.values())
+
+    def release_locks(self) -> Coro[None]:
+        """Release the locks of rows and tables, and the advisory locks, that a rollback or an error has ended."""
+        yield from super().release_locks()
+        yield from self._locks.release_unused()
+
+    @property
     def needs_clean_up(self) -> bool:
         """Whether an ended transaction may have left anything in the cluster."""
-        return bool(self.engine.ended_leases or self._locks.holds) or self._retries is not None
+        return bool(self.engine.ended_leases) or self._retries is not None or self.has_unwanted_locks
 
     def clean_up(self) -> Coro[None]:
         """Give up the turns, locks and unpublished storage of the transactions that have ended."""
@@ -269,7 +291,7 @@ class Transactions(Session):
             yield from self._retries.leave_queues()
             if self._reported is None:
                 self._retries = None
-        yield from self._locks.release_unused()
+        yield from self.release_locks()
         yield from reclaim(self.engine, self.progress)
 
     # -- Retries -----------------------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@ session.py       `SqlEngine` and `Session`: the entry points for statements, and
 resources.py     the database, clocks and caches that the sessions of an engine share
 sources.py       the system's and the simulator's clock and randomness for SQL functions
 planned.py       queries, INSERT, UPDATE and DELETE, and their cached plans
+statement_runs.py  the snapshots and locks around one statement
 literal_insert.py  INSERTs of plain literals, which share one plan
 with_writes.py   statements that write inside WITH
 utility.py       dispatch of the statements without a cached plan

@@ -66,7 +66,7 @@ def insert_literals(
         rows = yield from state.workspace.map_rows(lambda part, _: bulk_rows(part), param_rows, ())
     except SqlError:
         return None
-    yield from respect_fence(schema, table.name, engine, state)
+    yield from respect_fence(schema, table.name, engine)
     if loading := as_loading(state.transaction):
         yield from loading.checkpoint()
     source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))

@@ -15,9 +15,10 @@ from argosy.sql.statements.schema.storage import empty_table
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_BYTES, prefix_end
-from argosy.sql.storage.unpublished.fence import Fence, wait_at_fence
+from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.transaction import LoadingTransaction, as_loading
+from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.protocol.errors import OPERATION_ERRORS, Aborted, ArgosyError
 
 T = TypeVar("T")
@@ -30,6 +31,8 @@ def schema_context(state: TransactionState, engine: EngineResources) -> SchemaCo
     if loading is None:
         loading = LoadingTransaction(state.transaction, engine.database, engine.load_limits, engine.ended_leases)
         state.transaction = loading.kv
+        loading.locks_tables = state.is_read_committed
+    state.kept_reads = ALL_KEYS
     return SchemaContext(state, loading, engine.rng)
 
 
@@ -40,28 +43,31 @@ def run_alone(
     engine: EngineResources,
     progress: ProgressCallback,
 ) -> Coro[T]:
-    """Run a statement that may create storage, outside BEGIN. `run` commits a body, and retries it after an abort."""
-    fence, scanned, attempts = Fence(engine.database), set[str](), list[LoadingTransaction]()
+    """Run a statement that may create storage, outside BEGIN. `run` commits a body, and retries it after an abort.
+
+    A change that reads all rows of a table conflicts with every concurrent write, so its retry locks the table.
+    """
+    attempts = list[LoadingTransaction]()
 
     def attempt(state: TransactionState) -> Coro[T]:
-        if attempts:
-            attempts.pop().rollback()
         loading = schema_context(state, engine).loading
-        loading.fence, loading.scanned_tables = fence, scanned
-        attempts.append(loading)
-        yield from fence.wait_for_others()
-        if scanned and not isinstance(statement, CreateIndex):  # The retry of CREATE INDEX lets writers go on.
-            yield from fence.raise_on(scanned)
+        if attempts and attempts[-1] is not loading:
+            loading.follows_scan = attempts[-1].follows_scan or bool(attempts[-1].scanned_tables)
+            attempts.pop().rollback()
+        attempts[:] = [loading]
+        # The retry of CREATE INDEX lets writers go on.
+        must_lock = loading.follows_scan or state.is_read_committed
+        loading.locks_tables = must_lock and not isinstance(statement, CreateIndex)
         result = yield from body(state)
         yield from loading.prepare_commit()
         return result
 
-    def run_with_fence() -> Coro[T]:
+    def run_with_retry() -> Coro[T]:
         try:
             try:
                 return (yield from run(attempt))
             except Aborted:  # A long first attempt leaves `run` no time for a retry.
-                if fence.version is not None or not scanned:
+                if not (attempts and attempts[-1].scanned_tables):
                     raise
             return (yield from run(attempt))
         finally:
@@ -69,23 +75,18 @@ def run_alone(
                 each.rollback()
 
     try:
-        result = yield from run_with_fence()
+        result = yield from run_with_retry()
     except ArgosyError:
-        with suppress(*OPERATION_ERRORS):
-            yield from fence.lift()
         yield from reclaim(engine, progress)
         raise
-    with suppress(*OPERATION_ERRORS):
-        yield from fence.lift()
     yield from reclaim(engine, progress)
     return result
 
 
-def respect_fence(schema: Schema, table: str, engine: EngineResources, state: TransactionState) -> Coro[None]:
-    """Wait and raise Aborted if another transaction's schema change has fenced the table."""
-    loading, version = as_loading(state.transaction), schema.version or b""
-    if len(version) > VERSION_BYTES and (loading is None or loading.fence.version != version):
-        yield from wait_at_fence(engine.database, version, table)
+def respect_fence(schema: Schema, table: str, engine: EngineResources) -> Coro[None]:
+    """Wait and raise Aborted if a schema change of an older release has fenced the table."""
+    if schema.version is not None and len(schema.version) > VERSION_BYTES:
+        yield from wait_at_fence(engine.database, schema.version, table)
 
 
 def reclaim(engine: EngineResources, progress: ProgressCallback) -> Coro[None]:
@@ -107,7 +108,7 @@ def may_create_storage(statement: Any) -> bool:
 
 def prepare_load(name: str, engine: EngineResources, state: TransactionState) -> Coro[bool]:
     """Give a table unpublished storage if it is empty, and return whether it has such storage now."""
-    schema = yield from engine.schemas.current(state.transaction)
+    schema = yield from state.current_schema()
     table, loading = (yield from schema.table(state.transaction, name)), as_loading(state.transaction)
     if table is None:
         return False
@@ -117,6 +118,8 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
     if (yield from state.transaction.scan(table.prefix, prefix_end(table.prefix), 1)):
         return False
     context = schema_context(state, engine)
+    if state.is_read_committed:
+        context.will_read_all(table)
     yield from state.atomically(empty_table(context, table))
     return True
 
@@ -129,11 +132,11 @@ def deletes_all_rows(statement: Any) -> bool:
 def delete_all_rows(name: ast.TableName, state: TransactionState, engine: EngineResources) -> Coro[int | None]:
     """Empty a large table and return its number of rows. Returns None if the rows must be deleted one by one."""
     transaction = state.transaction
-    schema = yield from engine.schemas.current(transaction)
+    schema = yield from state.current_schema()
     table = yield from schema.table(transaction, (yield from schema.spelling(transaction, name.name)))
     if table is None or (state.enforces_foreign_keys and (yield from schema.referencing(transaction, table.name))):
         return None
-    yield from respect_fence(schema, table.name, engine, state)
+    yield from respect_fence(schema, table.name, engine)
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))
     if count * (1 + len(table.indexes)) <= engine.load_limits.delete_keys:
         return None

@@ -21,7 +21,8 @@ from argosy.sql.executor.builder import (
 )
 from argosy.sql.executor.bulk_insert import bulk_insert, is_bulk_insert
 from argosy.sql.executor.generation.session_functions import SessionCalls
-from argosy.sql.executor.operators import ExecutionContext
+from argosy.sql.executor.locks import reading_at
+from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteExecutor
@@ -43,8 +44,9 @@ from argosy.sql.session.with_writes import WithWritesRun
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.key_encoding import VERSION_BYTES, VERSION_KEY
+from argosy.sql.storage.key_encoding import VERSION_BYTES
 from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.txn.client.transaction import KvTransaction
 
 PLANNED_STATEMENTS = ast.Query | ast.Insert | ast.Update | ast.Delete | ast.WithWrites
 LONG_PLANNING_CHARS = 8 << 10  # Planning takes a few microseconds for each character.
@@ -59,10 +61,7 @@ def execute_planned(
     cache_key = parsed.plan_key or (parsed.text, tuple(map(type, params)))
     last_plan: Executable | None = schemas.latest.plans.get(cache_key)
     prefetch_key = None if last_plan is None else last_plan.first_key(params)
-    if state.autocommit or parsed.plan_key is None:
-        schema = yield from schemas.current(transaction, prefetch_key)
-    else:
-        schema = yield from current_schema(engine, state, prefetch_key)
+    schema = yield from state.current_schema(prefetch_key)
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.table_sizes and (yield from _is_outdated(compiled.prepared, state))):
         if parsed.only_version not in (None, schema.version):
@@ -84,10 +83,12 @@ def execute_planned(
             first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
             column_types=compiled.column_types,
         )
+    if compiled.prepared.takes_locks:
+        state.allow_row_locks()
     if type(parsed.statement) is ast.WithWrites:
         return (yield from _run_with_writes(compiled, params, schema, engine, state))
     if compiled.writer is not None and len(schema.version or b"") > VERSION_BYTES:
-        yield from respect_fence(schema, compiled.prepared.write.table.name, engine, state)
+        yield from respect_fence(schema, compiled.prepared.write.table.name, engine)
     if compiled.writer is not None and (loading := as_loading(transaction)):
         yield from loading.checkpoint()
         if is_bulk_insert(compiled.prepared.root, state, loading):
@@ -96,16 +97,6 @@ def execute_planned(
     if compiled.prepared.uses_session:
         return (yield from SessionCalls(schema, state).run(partial(_run_to_end, compiled, params, schema, state)))
     return (yield from _run(compiled, params, schema, state))
-
-
-def current_schema(engine: EngineResources, state: TransactionState, prefetch_key: bytes | None = None) -> Coro[Schema]:
-    """Return the schema of a transaction, which reads the catalog version only once unless it changes the catalog."""
-    transaction = state.transaction
-    if as_loading(transaction) or transaction.range_key(VERSION_KEY) in transaction.state.writes:
-        return (yield from engine.schemas.current(transaction, prefetch_key))
-    schema: Schema = state.schema or (yield from engine.schemas.current(transaction, prefetch_key))
-    state.schema = schema
-    return schema
 
 
 def build_plan(
@@ -140,9 +131,39 @@ def _run(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: T
         state.table_sizes.note_write(compiled.prepared.write.table, written.count)
         returned = written.rows if columns else None
         return Result(columns, written.count, returned, None, compiled.column_types, written.last_row_id)
+    if compiled.prepared.takes_locks:  # The statement may have to start again until it has its last lock.
+        source = yield from _spooled(source, execution)
     rows = yield from source.next()
     remaining = None if rows is None or source.exhausted else source
+    if remaining is not None and state.is_read_committed:
+        remaining = _OnSnapshot(remaining, state.transaction)
     return Result(columns, first_batch=rows, source=remaining, column_types=compiled.column_types)
+
+
+def _spooled(source: Operator, execution: ExecutionContext) -> Coro[Operator]:
+    rows: Rows | None = (yield from source.next()) or []
+    if source.exhausted:
+        return InMemoryScan(iter((rows or [],)))
+    spool = execution.spool()
+    while rows is not None:
+        spool.append(rows)
+        rows = yield from source.next()
+    return PacedScan(execution, spool.batches())
+
+
+class _OnSnapshot:
+    """The remaining rows of a query, which keep its snapshot although later statements take their own."""
+
+    def __init__(self, source: Operator, transaction: KvTransaction) -> None:
+        self._source, self._transaction, self._ts = source, transaction, transaction.start_ts
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the next batch of rows."""
+        with reading_at(self._transaction, self._ts):
+            rows = yield from self._source.next()
+        self.exhausted = self._source.exhausted
+        return rows
 
 
 def _run_to_end(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState) -> Coro[Result]:
@@ -165,7 +186,7 @@ def _run_with_writes(
 ) -> Coro[Result]:
     writes = [each.query for each in compiled.prepared.init_plans if isinstance(each.query, Write)]
     for each in writes if compiled.writer is None else (*writes, compiled.prepared.write):
-        yield from respect_fence(schema, each.table.name, engine, state)
+        yield from respect_fence(schema, each.table.name, engine)
     if loading := as_loading(state.transaction):
         yield from loading.checkpoint()
 
@@ -179,9 +200,8 @@ def execute_batches(
     parsed: CachedStatement, batches: Sequence[ParameterBatch], engine: EngineResources, state: TransactionState
 ) -> Coro[int]:
     """Execute a write for all parameter rows. A plain INSERT ... VALUES is executed as one bulk insert."""
-    transaction = state.transaction
-    schema = yield from engine.schemas.current(transaction)
-    yield from respect_fence(schema, parsed.statement.table.name, engine, state)
+    schema = yield from state.current_schema()
+    yield from respect_fence(schema, parsed.statement.table.name, engine)
     plans: Plans = []
     for batch in batches:
         cache_key = (parsed.text, batch.param_types)

@@ -1,5 +1,6 @@
 """Statement results, and the translation of key-value errors to SQL errors."""
 
+from itertools import pairwise
 from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -8,9 +9,19 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.operators import Operator
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.storage.key_encoding import is_version_key
-from argosy.txn.protocol.errors import Aborted, BadInput, ClusterTooOld, OutcomeUnknown, PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import (
+    Aborted,
+    BadInput,
+    ClusterTooOld,
+    Deadlock,
+    LockTimeout,
+    OutcomeUnknown,
+    PermissionDenied,
+    Unavailable,
+)
 
 T = TypeVar("T")
+_RETRY_HINT = "nothing was written; retry the transaction"
 
 
 def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
@@ -19,10 +30,12 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
         return (yield from coroutine)
     except SqlError as error:
         raise error.with_text(text) from None
+    except Deadlock as error:
+        raise deadlock_error(_subject(error), error.process_ids) from error
+    except LockTimeout as error:
+        raise SqlError("55P03", f"could not obtain the lock on {_subject(error)}") from error
     except Aborted as error:
-        change = "changed the schema" if is_version_key(error.key) else "changed a row"
-        reason = f"a concurrent transaction {change} after this transaction read it" if error.key else str(error)
-        raise SqlError("40001", reason, hint="nothing was written; retry the transaction") from error
+        raise SqlError("40001", _conflict_reason(error), hint=_RETRY_HINT) from error
     except OutcomeUnknown as error:
         raise SqlError("40003", str(error)) from error
     except Unavailable as error:
@@ -33,6 +46,31 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
         raise SqlError("0A000", str(error)) from error
     except BadInput as error:
         raise SqlError("54000", str(error)) from error
+
+
+def deadlock_error(subject: str, process_ids: tuple[int, ...]) -> SqlError:
+    """Return the error for a wait for `subject`. Each process waits for the next, and the last for the first."""
+    pairs = pairwise((*process_ids, *process_ids[:1]))
+    waits = [f"Process {each} waits for process {other}." for each, other in pairs if each and other]
+    error = SqlError("40P01", f"deadlock detected while waiting for {subject}", hint=_RETRY_HINT)
+    return error.for_postgres(
+        "deadlock detected", detail=" ".join([f"The transaction was waiting for {subject}.", *waits])
+    )
+
+
+def _subject(error: Exception) -> str:
+    """Return the row or table that a session has noted on an error."""
+    notes: list[str] = getattr(error, "__notes__", ["a row"])
+    return notes[-1]
+
+
+def _conflict_reason(error: Aborted) -> str:
+    if not error.key:
+        return str(error)
+    if error.is_blocked and not is_version_key(error.key):
+        return f"a concurrent transaction was writing or had locked {_subject(error)}"
+    change = "the schema" if is_version_key(error.key) else _subject(error)
+    return f"a concurrent transaction changed {change} after this transaction read it"
 
 
 class Result:

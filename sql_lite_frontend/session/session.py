@@ -14,7 +14,7 @@ from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.builder import Executable
-from argosy.sql.executor.references.enforcement import run_deferred_checks
+from argosy.sql.executor.references.enforcement import recheck_constraints, run_deferred_checks
 from argosy.sql.executor.transaction_state import NO_WORK, PendingWork, SessionState, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Parameters
@@ -30,17 +30,22 @@ from argosy.sql.session.loading import (
 from argosy.sql.session.planned import PLANNED_STATEMENTS, execute_batch_groups, execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
+from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.unpublished.transaction import as_loading
+from argosy.sql.storage.catalog_dependency import CatalogDependency
+from argosy.sql.storage.key_names import describe_key
+from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.txn.client.locks.locker import Locker
+from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted, ArgosyError, PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import Aborted, ArgosyError, Deadlock, LockTimeout, PermissionDenied, Unavailable
 
 T = TypeVar("T")
-READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck
+READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables
 PointQuery = tuple[Schema, Executable, bytes]
 
 
@@ -62,11 +67,13 @@ class Session:
     3. `progress` is called during statements that take several transactions, with the rows done and the total if known.
     """
 
+    survives_deadlock = False  # whether a savepoint can undo the statement that a deadlock has failed
+
     def __init__(self, engine: SqlEngine) -> None:
         self._engine = engine
         self.transaction: KvTransaction | None = None
         self.state: TransactionState | None = None  # It is set whenever `transaction` is.
-        self.session_state = SessionState(engine.counters)
+        self.session_state = SessionState(engine.counters, Locker(engine.database, is_firm=False))
         self.failed = False
 
     @property
@@ -176,10 +183,19 @@ class Session:
         return True
 
     def rollback(self) -> None:
-        """Roll back the open transaction, if there is one. This sends no request."""
+        """Roll back the open transaction, if there is one. This sends no request, so `release_locks` should follow."""
         if self.state is not None:
             self.state.transaction.rollback()
         self.transaction, self.state, self.failed = None, None, False
+
+    @property
+    def has_unwanted_locks(self) -> bool:
+        """Whether `release_locks` has anything to do."""
+        return self.session_state.locker.has_unwanted
+
+    def release_locks(self) -> Coro[None]:
+        """Release the locks of what was rolled back. They would otherwise stay for up to another second."""
+        return self.session_state.locker.release_unwanted()
 
     def begin(self) -> None:
         """Begin a transaction, whose first read fixes its snapshot. Raises 25001 if one is already open."""
@@ -190,34 +206,58 @@ class Session:
 
     def _new_state(self, transaction: KvTransaction, autocommit: bool = True) -> TransactionState:
         engine = self._engine
+        catalog = CatalogDependency(engine.schemas, engine.version_key)
         return TransactionState(
-            transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.table_sizes
+            transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.table_sizes, catalog
         )
 
     def _run_in_transaction(self, body: Callable[[TransactionState], Coro[T]], writes: bool = True) -> Coro[T]:
         """Run `body` in the open transaction, or else in a transaction of its own."""
         self._require_not_failed()
-        if self.state is not None:
-            if writes:
-                self.state.require_writable()
-            try:
-                return (yield from body(self.state))
-            except (Aborted, Unavailable, PermissionDenied):
+        state, locker = self.state, self.session_state.locker
+        try:
+            if state is not None:
+                if writes:
+                    state.require_writable()
+                result = yield from run_statement(body, state)
+            else:
+                result = yield from (self._write_alone(body) if writes else self._read_alone(body))
+        except ArgosyError as error:
+            self._name_key(error)
+            is_survived = isinstance(error, Deadlock) and self.survives_deadlock
+            if state is not None and isinstance(error, Aborted | Unavailable | PermissionDenied) and not is_survived:
                 self.failed = True
-                raise
-        if not writes:
-            return (yield from body(self._new_state(self._engine.database.begin())))
+                state.give_up_locks(0)
+            yield from locker.release_unwanted()
+            raise
+        if locker.attempts:
+            yield from locker.release_unwanted()
+        return result
 
+    def _name_key(self, error: ArgosyError) -> None:
+        """Note the row or table of a conflict on its error, for `translate_errors`."""
+        key = error.key if isinstance(error, Aborted | LockTimeout) else b""
+        if key and (subject := describe_key(key, self._engine.schemas.known_tables())):
+            error.add_note(subject)
+
+    def _read_alone(self, body: Callable[[TransactionState], Coro[T]]) -> Coro[T]:
+        """Run a query in a transaction of its own. One that takes locks has all its rows, so it ends at once."""
+        transaction = self._engine.database.begin()
+        try:
+            return (yield from run_statement(body, self._new_state(transaction)))
+        finally:
+            if transaction.has_locks:
+                transaction.rollback()
+
+    def _write_alone(self, body: Callable[[TransactionState], Coro[T]]) -> Coro[T]:
         drawn = self.session_state.drawn_values()
 
         def attempt(transaction: KvTransaction) -> Coro[tuple[T, PendingWork]]:
             self.session_state.restore_drawn(drawn)
             state = self._new_state(transaction)
             state.require_writable()
-            result = yield from body(state)
-            if state.deferred_checks:
-                yield from self._run_deferred_checks(state)
-            state.order_after_reservations()
+            result = yield from run_statement(body, state)
+            yield from self._prepare_commit(state)
             return result, state.pending
 
         result, pending = yield from self._run_with_retries(attempt)
@@ -252,6 +292,7 @@ class Session:
             raise SqlError("25P01", f"cannot {action.upper()}: no transaction is open")
         if action == "rollback":
             self.rollback()
+            yield from self.release_locks()
             yield from reclaim(self._engine, self.progress)
         else:
             yield from self._commit(state)
@@ -278,10 +319,13 @@ class Session:
             )
         self.transaction = self.state = None
         try:
-            if state.deferred_checks:
-                yield from self._run_deferred_checks(state)
-            state.order_after_reservations()
+            yield from self._prepare_commit(state)
             yield from self._commit_writes(state)
+        except ArgosyError as error:
+            self._name_key(error)
+            state.transaction.rollback()
+            yield from self.release_locks()
+            raise
         finally:
             state.transaction.rollback()
         yield from reclaim(self._engine, self.progress)
@@ -290,13 +334,18 @@ class Session:
     def _commit_writes(self, state: TransactionState) -> Coro[object]:
         return state.transaction.commit()
 
-    def _run_deferred_checks(self, state: TransactionState) -> Coro[None]:
-        schema = yield from self._engine.schemas.current(state.transaction)
-        yield from run_deferred_checks(schema, state, at_commit=True)
+    def _prepare_commit(self, state: TransactionState) -> Coro[None]:
+        """Run the deferred checks, and tell the commit what it has to validate."""
+        if state.deferred_checks:
+            yield from run_statement(_run_deferred_checks, state)
+        if state.is_read_committed:
+            next_snapshot(published(state.transaction))  # The last statement's own reads are no dependencies.
+            if state.rechecks:
+                state.catalog.recheck_constraints = partial(recheck_constraints, state)
+        state.prepare_commit()
 
     def _execute_subtransaction_stmt(self, statement: ast.SubtransactionStmt) -> Coro[Result]:
-        """Execute SAVEPOINT, RELEASE, ROLLBACK TO or SET TRANSACTION. None of them sends a request."""
-        yield from ()
+        """Execute SAVEPOINT, RELEASE, ROLLBACK TO or SET TRANSACTION."""
         state = self.state
         if self.failed and isinstance(statement, ast.RollbackTo):
             # Frameworks answer any error in a nested block with ROLLBACK TO, and then report this error instead.
@@ -313,6 +362,7 @@ class Session:
             state.release(statement.name)
         else:
             state.rollback_to(statement.name)
+            yield from self.release_locks()
         return Result(())
 
     def _execute_setting(self, statement: ast.SettingStmt) -> Coro[Result]:
@@ -380,6 +430,10 @@ class Session:
     ) -> Coro[Result]:
         count = yield from delete_all_rows(parsed.statement.table, state, self._engine)
         return (yield from execute_planned(parsed, params, self._engine, state)) if count is None else Result((), count)
+
+
+def _run_deferred_checks(state: TransactionState) -> Coro[None]:
+    return (yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=True))
 
 
 assert issubclass(SqlError, ArgosyError), "code that catches ArgosyError must also catch SqlError"

@@ -5,12 +5,16 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import SessionCalls
+from argosy.sql.executor.locks import TABLE_MODES, StaleSnapshot, is_lockable, lock_storage, lock_table
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.schema.enums_and_extensions import TypeChange
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.loading import schema_context
@@ -21,10 +25,13 @@ from argosy.sql.session.schema_changes import change_schema
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
+from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
 from argosy.sql.storage.versions import needs_postgres_version
+from argosy.txn.contention.modes import PREFIX_EXCLUSIVE
 
 TEXT = TypeInfo(Type.TEXT)
 
@@ -34,7 +41,7 @@ def execute_utility(
 ) -> Coro[Result]:
     """Execute a schema change, EXPLAIN or SHOW."""
     transaction = state.transaction
-    schema = yield from engine.schemas.current(transaction)
+    schema = yield from state.current_schema()
     match parsed.statement:
         case ast.Explain(statement, analyze):
             if creates_non_finite(parsed):
@@ -42,6 +49,8 @@ def execute_utility(
             param_types = parsed.param_types or parameter_types(params or (None,) * parsed.param_spec.count)
             prepared = yield from prepare_statement(statement, parsed.param_spec, schema, state, param_types)
             if analyze:
+                if prepared.takes_locks:
+                    state.allow_row_locks()
                 run = partial(_explain_analyze, prepared, params, engine, schema, state)
                 lines = yield from (SessionCalls(schema, state).run(run) if prepared.uses_session else run())
             else:
@@ -57,6 +66,9 @@ def execute_utility(
         case ast.SetConstraints() as statement:
             yield from set_constraints(statement, schema, state)
             return Result(())
+        case ast.LockTables() as statement:
+            yield from _lock_tables(statement, schema, state)
+            return Result(())
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
     is_new = (
         context.rules.needs_postgres_version or isinstance(parsed.statement, TypeChange) or creates_non_finite(parsed)
@@ -66,7 +78,33 @@ def execute_utility(
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)
         parsed = parsed if text == parsed.text else engine.parse(text)
-    return Result((), (yield from change_schema(parsed, params, context)))
+    count = yield from change_schema(parsed, params, context)
+    if state.is_read_committed:
+        yield from _wait_for_writers(context)
+        if isinstance(parsed.statement, CreateTableAs):  # Its query is the user's own.
+            state.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
+    return Result((), count)
+
+
+def _wait_for_writers(context: SchemaContext) -> Coro[None]:
+    """Lock the tables whose descriptors a change has replaced, because its commit would abort their writers."""
+    transaction, tables, context.loading.changed_tables = context.transaction, context.loading.changed_tables, []
+    for table in tables:
+        if is_lockable(transaction, table) and (yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)).is_stale:
+            raise StaleSnapshot
+
+
+def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionState) -> Coro[None]:
+    """Execute LOCK TABLE. A view stands for its tables."""
+    transaction, mode, names = state.transaction, TABLE_MODES[statement.mode], [each.name for each in statement.tables]
+    for name in names:
+        table = yield from schema.table(transaction, name)
+        if table is not None and mode and is_lockable(transaction, table):
+            yield from lock_table(transaction, table, mode, not statement.nowait, not state.read_only)
+        elif table is None and (view := (yield from schema.view(transaction, name))):
+            names += [each for each in view.dependencies if each not in names]
+        elif table is None and not (yield from schema.kind_of(transaction, name)):
+            raise SqlError("42P01", f"table {name} does not exist")
 
 
 def _explain(prepared: PreparedPlan, params: tuple[Any, ...], engine: EngineResources) -> Coro[list[str]]:

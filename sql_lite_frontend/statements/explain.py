@@ -111,6 +111,11 @@ def _format_node(node: plan.Root) -> str:
         case plan.Sort():
             limit_note = "" if node.limit_hint is None else f", keep {node.limit_hint}"
             return "sort by " + ", ".join(_format_sort_key(key) for key in node.keys) + limit_note
+        case plan.Lock():
+            policies = {"wait": "", "nowait": " nowait", "skip": " skip locked"}
+            return "lock " + ", ".join(
+                f"{each.table.name} for {each.mode}{policies[each.policy]}" for each in node.targets
+            )
         case plan.Limit():
             offset = "" if node.offset is None else f" after {node.offset}"
             return f"limit {'all' if node.limit is None else node.limit}{offset}"

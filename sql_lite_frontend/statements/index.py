@@ -94,7 +94,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         context.state.session.warn(f'index "{index.name}" is only recorded: no query can use a {index.method} index')
         context.save(table, replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1))
         return
-    is_retry = transaction.priority != transaction.start_ts or bool(context.loading.scanned_tables)
+    is_retry = transaction.priority != transaction.start_ts or context.loading.follows_scan
     if not autocommit or (not is_retry and (yield from _is_large(context, table))):
         context.save(table, (yield from add_built_index(context, table, index)))
         return

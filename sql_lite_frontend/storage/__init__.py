@@ -4,10 +4,13 @@ descriptors.py          the descriptors of tables, views and sequences
 descriptor_encoding.py  their stored form
 versions.py             which descriptors need a later cluster version
 catalog.py              reads of the catalog, the catalog version and the schema cache
+catalog_dependency.py   what a transaction needs of the catalog to commit
 catalog_writes.py       changes to the catalog
 databases.py            the databases that CREATE DATABASE adds, each with a catalog of its own
+login_settings.py       the settings that PostgreSQL connections read at their login
 counters.py             the counters of sequences and row ids
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space
+key_names.py            the names that errors give to keys
 row_encoding.py         the format of row values
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries

@@ -1,9 +1,8 @@
 """Reads of the catalog, and the schema cache.
 
 The catalog is stored in the same key space as the rows (sql_lite_frontend/storage/key_encoding.py). Every schema change
-writes a unique catalog version. Each statement reads the version in its own transaction, so a change conflicts with
-every statement that relied on the previous version. Descriptors and plans are cached per version, so a `Schema` never
-needs invalidation.
+writes a unique catalog version, which each transaction reads (catalog_dependency.py). Descriptors and plans are cached
+per version, so a `Schema` never needs invalidation.
 """
 
 from collections import OrderedDict
@@ -150,9 +149,16 @@ class SchemaCache:
         self._versions: OrderedDict[bytes | None, Schema] = OrderedDict()
         self.latest = Schema()
 
-    def current(self, transaction: KvTransaction, prefetch_key: bytes | None = None) -> Coro[Schema]:
-        """Return the schema that `transaction` sees. `prefetch_key` is read along with the catalog version."""
-        version = yield from transaction.get(VERSION_KEY, prefetch_key)
+    def current(self, transaction: KvTransaction) -> Coro[Schema]:
+        """Return the schema of a transaction that is not a statement's, which any schema change then aborts."""
+        return self.of((yield from transaction.get(VERSION_KEY)))
+
+    def known_tables(self) -> list[Table]:
+        """Return the cached tables, starting with those of the newest version."""
+        return [table for schema in reversed(self._versions.values()) for table in schema.tables.values() if table]
+
+    def of(self, version: bytes | None) -> Schema:
+        """Return the schema of a catalog version. Raises 57P01."""
         schema = self._versions.get(version)
         if schema is None:
             if version is None and self._can_be_dropped:

@@ -69,6 +69,8 @@ def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
 
 def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     """Delete all that `put_table` wrote. The rows stay."""
+    if loading := as_loading(transaction):
+        loading.changed_tables.append(table)
     transaction.delete(table_key(table.name))
     for each in table.indexes:
         unregister_index(table, each, transaction)

@@ -18,8 +18,9 @@ from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import INTEGER_MAX
+from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Sequence, Table
-from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key
+from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key, table_key
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -51,7 +52,8 @@ class Position(NamedTuple):
 class Counter:
     """The definition of a counter. `label` names it in errors, and `settable` means that `setval` can change it.
 
-    A counter that is purged with a table's rows has `schema_ts`, the snapshot in which the caller found that table.
+    A counter that is purged with a table's rows has that table's `owner` name, and `schema_ts`, the snapshot in which
+    the caller found it. `cache` is the CACHE of a sequence, and otherwise 0.
     """
 
     key: bytes
@@ -62,7 +64,9 @@ class Counter:
     maximum: int = INTEGER_MAX
     cycle: bool = False
     settable: bool = False
+    owner: str = field(default="", compare=False)
     schema_ts: int = field(default=0, compare=False)
+    cache: int = 0
 
     def decode(self, stored: bytes | None) -> Position:
         """Return the position that the counter's key holds."""
@@ -96,23 +100,28 @@ def sequence_counter(sequence: Sequence) -> Counter:
         sequence.maximum,
         sequence.cycle,
         settable=True,
+        cache=sequence.cache,
     )
 
 
 def row_counter(table: Table, schema_ts: int) -> Counter:
     """Return the counter for the generated keys of a table that has no sequence, as of the snapshot `schema_ts`."""
-    return Counter(row_counter_key(table.storage_id), f"the key of table {table.name}", schema_ts=schema_ts)
+    return Counter(
+        row_counter_key(table.storage_id), f"the key of table {table.name}", owner=table.name, schema_ts=schema_ts
+    )
 
 
 def _may_create(counter: Counter, transaction: KvTransaction) -> Coro[bool]:
     """Return False if the counter's table may have been purged, so that nothing would ever delete its key.
 
-    That takes a schema change after the caller's snapshot, which would fail the caller's commit in any case.
+    That takes a change of the table after the caller's snapshot, which would fail the caller's commit in any case.
     """
     if not counter.schema_ts:
         return True
-    _, changed_ts = yield from transaction.get_versioned(VERSION_KEY)
-    return changed_ts <= counter.schema_ts
+    if (yield from transaction.get_versioned(VERSION_KEY))[1] <= counter.schema_ts:
+        return True
+    stored = yield from transaction.get(table_key(counter.owner))
+    return stored is not None and row_counter_key(decode_table(stored).storage_id) == counter.key
 
 
 @dataclass(slots=True)
@@ -131,7 +140,11 @@ class _Block:
 
 
 class Counters:
-    """The blocks of one engine, which its sessions share. Other sessions can run whenever a method waits."""
+    """The blocks of one engine, which its sessions share. Other sessions can run whenever a method waits.
+
+    With `honors_cache`, a block has the size that its sequence's CACHE gives. With CACHE 1, every value is then
+    reserved when it is asked for, so the values of all engines rise in the order of the calls.
+    """
 
     def __init__(self, database: KvDatabase) -> None:
         self._database = database
@@ -139,6 +152,7 @@ class Counters:
         self._reservations: dict[bytes, int] = {}
         self._in_progress: dict[bytes, Signal] = {}  # Each is set when a reservation from that counter has ended.
         self._past_stored: dict[bytes, None] = {}
+        self.honors_cache = False
         self.reserved_ts = 0  # No reservation of this engine has committed above this timestamp.
 
     @property
@@ -180,7 +194,12 @@ class Counters:
 
     def _take_from_block(self, counter: Counter, count: int, floor: int | None) -> Coro[range | None]:
         block = self._blocks.get(counter.key)
-        if block is not None and block.values and block.counter == counter:
+        if (
+            block is not None
+            and block.values
+            and block.counter == counter
+            and not (self.honors_cache and counter.cache == 1)
+        ):
             overtaken = floor is not None and floor >= block.values[-1]
             position = (yield from self._read(counter)) if counter.settable or overtaken else block.position
             if floor is not None and block.values and (floor <= block.values[-1] or floor > position.value):
@@ -246,7 +265,7 @@ class Counters:
                 return None
             position = counter.decode(stored)
             position = position if old is None else old.unreserved(position)
-            values = counter.values_after(position, count + self._spare_values(key), floor)
+            values = counter.values_after(position, count + self._spare_values(counter), floor)
             position = Position(position.epoch, values[-1], True)
             transaction.put(key, position.encode())
             return _Block(counter, position, values)
@@ -275,8 +294,10 @@ class Counters:
         values, block.values = block.values, range(0)
         return _Block(block.counter, block.position, values)
 
-    def _spare_values(self, key: bytes) -> int:
-        doublings = self._reservations.get(key, 0) - EXACT_RESERVATIONS
+    def _spare_values(self, counter: Counter) -> int:
+        if self.honors_cache and counter.cache:
+            return counter.cache - 1
+        doublings = self._reservations.get(counter.key, 0) - EXACT_RESERVATIONS
         return 0 if doublings < 0 else min(SPARE_VALUES_MIN << min(doublings, 16), SPARE_VALUES_MAX)
 
     def _run(self, body: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:

@@ -4,7 +4,7 @@ A database is a catalog of its own. Storage ids are unique in the cluster, so ro
 have the same keys in every database, and ranges, garbage collection and backups need not know about databases. An
 engine's keyspace moves all other catalog keys under the prefix of its database.
 
-A created database has a catalog version from its creation until it is dropped. Every statement reads that key, so the
+A created database has a catalog version from its creation until it is dropped. Every transaction reads that key, so the
 drop conflicts with the transactions that write, and later statements find the key missing.
 """
 
@@ -33,7 +33,7 @@ DATABASES_MAX = 1_000
 _NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 30)
 _DROPPED_NAMES_PREFIX = keys.index_prefix(keys.CATALOG_TABLE_ID, 31)
 _SHARED_PREFIXES = (
-    keys.NEXT_ID_KEY, keys.DROPPED_PREFIX, keys.LEASES_PREFIX, keys.COUNTERS_PREFIX,
+    keys.NEXT_ID_KEY, keys.DROPPED_PREFIX, keys.LEASES_PREFIX, keys.COUNTERS_PREFIX, keys.POSTGRES_DEFAULTS_KEY,
     _NAMES_PREFIX, _DROPPED_NAMES_PREFIX, keys.CATALOGS_PREFIX,
 )  # fmt: skip
 
@@ -54,14 +54,14 @@ def missing_database(name: str) -> SqlError:
     return SqlError("3D000", f'database "{name}" does not exist')
 
 
-def resolve_database(database: KvDatabase, name: str) -> Coro[int]:
-    """Return the id of the database for a connection to `name`. Raises 3D000 if that was dropped."""
+def resolve_database(database: KvDatabase, name: str) -> Coro[int | None]:
+    """Return the id of the database called `name`, or None if there never was one. Raises 3D000 if it was dropped."""
     if name in RESERVED_NAMES:
         return DEFAULT_DATABASE_ID
     stored, dropped = yield from database.get_many((_name_key(name), _dropped_name_key(name)))
     if dropped is not None:
         raise missing_database(name).for_postgres(detail="It was dropped.")
-    return DEFAULT_DATABASE_ID if stored is None else int(decode_plain(stored)[1])
+    return None if stored is None else int(decode_plain(stored)[1])
 
 
 def created_databases(transaction: KvTransaction) -> Coro[dict[str, int]]:
@@ -110,7 +110,8 @@ def _copy_catalog(source: bytes, target: bytes, loading: LoadingTransaction, rng
             if position := (yield from snapshot.get(keys.sequence_counter_key(sequence.counter_id))):
                 loading.put(keys.sequence_counter_key(counter_id), position)
             value = encode_descriptor(replace(sequence, counter_id=counter_id))
-        loading.put(target + key, value)
+        if key != keys.DATABASE_SETTINGS_KEY:
+            loading.put(target + key, value)
 
 
 def _copy_rows(snapshot: KvTransaction, source: bytes, target: bytes, loading: LoadingTransaction) -> Coro[None]:

@@ -18,7 +18,9 @@ collide with keys of the key-value API.
     0, 10, counter id                          the counter of a sequence
     0, 14, name                                the descriptor of an enum type
     0, 15, name                                the name of an extension that was created
-    0, 20                                      the heartbeat of the schema change that has raised the fence
+    0, 20                                      the heartbeat of an older release's fence
+    0, 21                                      present if the cluster has `--postgres-defaults`
+    0, 22                                      the settings of ALTER DATABASE ... SET
     0, 30, name                                the id of a created database
     0, 31, name                                the name of a dropped database
     0, 32, database id, 0, …                   the catalog of a created database (databases.py)
@@ -29,9 +31,18 @@ leading columns form one span.
 
 from collections.abc import Callable, Iterable
 
+from argosy.ranges.base.keys import POSTGRES_DEFAULTS
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import Sender
-from argosy.sql.base.datatypes.keys import ARRAY, ARRAY_END, INTEGER_ZERO, NULL_ELEMENT, encode_integer, encode_real
+from argosy.sql.base.datatypes.keys import (
+    ARRAY,
+    ARRAY_END,
+    INTEGER_ZERO,
+    NULL,
+    NULL_ELEMENT,
+    encode_integer,
+    encode_real,
+)
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
 from argosy.sql.base.floats import NotANumber
 from argosy.sql.base.rows import Value
@@ -73,6 +84,11 @@ def index_prefix(table_id: int, index_id: int) -> bytes:
     return encode_integer(table_id) + encode_integer(index_id)
 
 
+def storage_prefix_of(key: bytes) -> bytes:
+    """Return the `table_prefix` that a key starts with."""
+    return key[: key[0] - INTEGER_ZERO + 1]
+
+
 def index_prefix_of(key: bytes) -> bytes:
     """Return the `index_prefix` that a key starts with."""
     storage_end = key[0] - INTEGER_ZERO + 1
@@ -87,6 +103,8 @@ def prefix_end(prefix: bytes) -> bytes:
 VERSION_KEY = index_prefix(CATALOG_TABLE_ID, 0)
 VERSION_BYTES = 8  # A longer catalog version is a fence (sql_lite_frontend/storage/unpublished/fence.py).
 FENCE_HEARTBEAT_KEY = index_prefix(CATALOG_TABLE_ID, 20)
+POSTGRES_DEFAULTS_KEY = POSTGRES_DEFAULTS[1:]
+DATABASE_SETTINGS_KEY = index_prefix(CATALOG_TABLE_ID, 22)
 NEXT_ID_KEY = index_prefix(CATALOG_TABLE_ID, 1)
 TABLES_PREFIX = index_prefix(CATALOG_TABLE_ID, 2)
 
@@ -191,6 +209,11 @@ def sequence_counter_key(counter_id: int) -> bytes:
 def row_counter_key(storage_id: int) -> bytes:
     """Return the key of the counter for a table's generated keys. It is purged with the table's rows."""
     return index_prefix(storage_id, 0)
+
+
+def table_lock_key(storage_id: int) -> bytes:
+    """Return the key that the holder of an exclusive table lock deletes as its mark. It never has a value."""
+    return row_counter_key(storage_id) + NULL
 
 
 REFERENCES_PREFIX = index_prefix(CATALOG_TABLE_ID, 8)

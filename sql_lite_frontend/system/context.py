@@ -68,6 +68,18 @@ class Size(NamedTuple):
     bytes: int
 
 
+class ShownLock(NamedTuple):
+    """A row of pg_locks. The lock of a row or a table has its `storage` prefix, and an advisory one its `numbers`."""
+
+    kind: str
+    mode: str
+    process_id: int
+    is_granted: bool
+    storage: bytes
+    database_id: int = 0
+    numbers: tuple[int, ...] = ()
+
+
 class SystemContext(ABC):
     """The catalog and the session as one statement sees them.
 
@@ -94,6 +106,10 @@ class SystemContext(ABC):
     @abstractmethod
     def created_databases(self) -> dict[str, int]:
         """Return the ids of the databases other than the default one, by name."""
+
+    @abstractmethod
+    def locks(self) -> list[ShownLock]:
+        """Return the locks that are held or awaited in the cluster."""
 
     @abstractmethod
     def setting(self, name: str) -> str:

@@ -44,7 +44,7 @@ class DatabasesWorkload(Workload):
     def _send(self, database, name, text):
         sql = database.with_keyspace(SQL_SPACE)
         try:
-            engine = PostgresEngine(database.router, (yield from resolve_database(sql, name)))
+            engine = PostgresEngine(database.router, (yield from resolve_database(sql, name)) or 0)
             if name in NAMES and not engine.database_id:
                 return
             sql.keyspace = engine.database.keyspace

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
+from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.contention.lock_messages import ListLocks, LockKeys, RenewLocks, ReportWait, TakeOverLocks, UnlockKeys
 from argosy.txn.contention.messages import AwaitTurn, EndTurn, GetContendedKeys
 
@@ -13,15 +14,28 @@ if TYPE_CHECKING:
     from argosy.txn.contention.service import LockService
 
 
-class LockEndpoint:
-    """The handler of the service's requests.
+class LockEndpoint(LeaderObserver):
+    """The handler of the service's requests, and the observer that tells it of new leaderships.
 
     `store` returns the node's store, which is built after its services. `nodes` returns the cluster's nodes.
+    `observer` gets all calls that this observer gets.
     """
 
-    def __init__(self, store: Callable[[], Store], nodes: Callable[[], Sequence[int]]) -> None:
+    def __init__(
+        self, store: Callable[[], Store], nodes: Callable[[], Sequence[int]], observer: LeaderObserver
+    ) -> None:
         self.service: LockService | None = None
-        self._store, self._nodes = store, nodes
+        self._store, self._nodes, self._observer = store, nodes, observer
+
+    def on_lead(self, machine: RangeStateMachine) -> None:
+        """Let the service take over the locks of a range."""
+        self._observer.on_lead(machine)
+        if self.service is not None:
+            self.service.on_lead(machine)
+
+    def now(self) -> float:
+        """Return the time on the node's clock."""
+        return self._observer.now()
 
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""

@@ -16,21 +16,13 @@ from argosy.txn.contention.lock_messages import (
     LocksListed,
     TakeOverLocks,
     party_of,
-    prefix_span_end,
 )
-from argosy.txn.contention.lock_table import LockTable, Owner
-from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES, TURN
+from argosy.txn.contention.lock_table import LockTable
+from argosy.txn.contention.modes import PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 
 TAKE_OVER_SECONDS: Final = 1.0  # The locks of a node that does not answer within this time are lost.
-
-
-def locks_in_span(owner: Owner, start: bytes, end: bytes) -> Iterator[tuple[bytes, int]]:
-    """Yield the keys and prefixes that an owner has locked in [start, end), with their modes."""
-    for key, modes in owner.held.items():
-        if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < prefix_span_end(key)):
-            yield key, modes
 
 
 def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHandedOver:
@@ -38,10 +30,11 @@ def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHand
     locks: list[HeldLock] = []
     removed = 0
     for owner in list(table.owners.values()):
-        found = list(islice(locks_in_span(owner, message.start, message.end), CHECK_KEYS_MAX + len(table.prefixes)))
+        found = list(islice(owner.locks_in(message.start, message.end), CHECK_KEYS_MAX + len(table.prefixes)))
         locks += [HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, *each) for each in found]
         keys = [key for key, modes in found if not modes & PREFIX_MODES]
-        table.release(owner, keys, 0, now)
+        if keys:
+            table.release(owner, keys, 0, now)
         removed += len(keys)
         if removed >= CHECK_KEYS_MAX:
             return LocksHandedOver(tuple(locks), True)

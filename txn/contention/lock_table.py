@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from argosy.node.base.coroutine import Signal
+from argosy.txn.contention.lock_messages import prefix_span_end
 from argosy.txn.contention.modes import KEY_MODES, NO_KEY_UPDATE, PREFIX_MODES, TURN, UPDATE, conflicts
 
 NO_CONNECTION: Final = -1
@@ -18,6 +19,7 @@ class Owner:
 
     It loses everything at `expires_at`, or when its connection closes. `write_delay` is the longest time for which its
     locks delay the commit of another transaction. `released` is set, and replaced, whenever it gives up a lock.
+    No key that it has locked is outside [`lowest`, `highest`].
     """
 
     def __init__(self, owner_id: bytes, priority: int) -> None:
@@ -25,8 +27,15 @@ class Owner:
         self.conn_id = NO_CONNECTION
         self.expires_at = self.write_delay = 0.0
         self.held: dict[bytes, int] = {}
+        self.lowest, self.highest = b"\xff", b""
         self.waiters: list[Waiter] = []
         self.released = Signal()
+
+    def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, int]]:
+        """Yield the locked keys in [start, end) and the locked prefixes that reach into it, with their modes."""
+        for key, modes in self.held.items() if start <= self.highest and self.lowest < end else ():
+            if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < prefix_span_end(key)):
+                yield key, modes
 
 
 class Waiter:
@@ -108,6 +117,8 @@ class LockTable:
     def grant(self, owner: Owner, key: bytes, modes: int) -> None:
         """Add to the modes that an owner holds, whatever others hold."""
         self._queue(key, modes).holders[owner] = owner.held[key] = owner.held.get(key, 0) | modes
+        owner.lowest = min(owner.lowest, key)
+        owner.highest = max(owner.highest, prefix_span_end(key) if modes & PREFIX_MODES else key)
 
     def enqueue(self, waiter: Waiter) -> None:
         """Add a waiter in place of any earlier request of its owner for that key."""
@@ -237,4 +248,4 @@ def _others(holders: Iterable[tuple[Owner, int]], owner: Owner, refused: int, pa
 
 
 def _holds_under(owner: Owner, prefix: bytes, modes: int) -> bool:
-    return any(held & modes and key.startswith(prefix) for key, held in owner.held.items())
+    return any(held & modes for _, held in owner.locks_in(prefix, prefix_span_end(prefix)))

@@ -19,13 +19,14 @@ FIRM: Final = inf
 class RangeGate(WriteGate):
     """The gate of a range for one term and one range version.
 
-    `taken_over` is None until the first request for a lock, and is set once the other nodes have handed theirs over.
+    `taken_over` is None until the node asks the others for their locks in the range, and is set once it has them.
     """
 
     def __init__(self, table: LockTable, machine: RangeStateMachine, now: Callable[[], float]) -> None:
         self.machine = machine
         self.taken_over: Signal | None = None
         self._table, self._now = table, now
+        self._held_back_until = 0.0  # Writes wait for `taken_over` only briefly, because a node may have failed.
         self._leader_state, self._range_version = machine.active_leader_state, machine.range_version
         self._leader_state.write_gate = self
 
@@ -34,10 +35,17 @@ class RangeGate(WriteGate):
         """Whether the node still leads the range, in the same term and range version."""
         return self.machine.leader_state is self._leader_state and self.machine.range_version == self._range_version
 
+    def start_take_over(self) -> Signal:
+        """Hold writes back until the returned signal is set."""
+        self.taken_over, self._held_back_until = Signal(), self._now() + BRIEF_DELAY_SECONDS
+        return self.taken_over
+
     def delay(
         self, writes: Sequence[KeyWrite], priority: int, arrived_at: float, patience: float
     ) -> Wait | Answer | None:
         """Return how the writes must wait, or their refusal once they have waited for a firm lock for too long."""
+        if self.taken_over is not None and not self.taken_over.is_set and self._now() < self._held_back_until:
+            return Wait(("locks", self._range_version), _wait_for(self.taken_over), self._held_back_until - self._now())
         if not self._table.queues:
             return None
         waited = self._now() - arrived_at

@@ -71,6 +71,13 @@ class LockService:
         self._store, self._nodes = store, nodes
         self._graph = WaitGraph()
         self._is_sweeping = False
+        self._has_seen_locks = False  # A range's first lock makes its leader ask every node, so all nodes learn this.
+
+    def on_lead(self, machine: RangeStateMachine) -> None:
+        """Take over the locks of a range before it admits writes, if the cluster's clients use locks."""
+        if self._has_seen_locks:
+            gate = RangeGate(self.table, machine, self._now)
+            machine.start_leader_task(self._take_over(machine, gate.start_take_over()))
 
     def serve(self, request: Request) -> Coro[Message]:
         """Serve any request of `txn/contention/endpoint.py`."""
@@ -84,7 +91,8 @@ class LockService:
                 table.remove(owner, now)
             return Done()
         if isinstance(message, TakeOverLocks):
-            self._expire()  # The waiters of the lost range must not get the locks that are handed over.
+            self._has_seen_locks = True
+            self._withdraw_from_lost_ranges()  # Those waiters must not get the locks that are handed over.
             replica = self._store.replicas.by_group.get(message.group_id)
             is_leader = replica is not None and not replica.is_follower  # The sender was deposed.
             return LocksHandedOver((), False) if is_leader else handover.hand_over(table, message, now)
@@ -152,10 +160,13 @@ class LockService:
             self._expire()
         self._is_sweeping = False
 
-    def _expire(self) -> None:
+    def _withdraw_from_lost_ranges(self) -> None:
         for waiter, gate in self.waiting.items():
             if not gate.is_current:
                 self.table.withdraw(waiter)
+
+    def _expire(self) -> None:
+        self._withdraw_from_lost_ranges()
         is_closed = self._store.dispatcher.is_closed
         self.table.expire([each for each in self.table.owners.values() if is_closed(each.conn_id)], self._store.now)
 
@@ -195,9 +206,11 @@ class LockService:
         if not isinstance(gate, RangeGate):
             return gate
         if gate.taken_over is None:
-            gate.taken_over = Signal()
-            yield Spawn(self._take_over(gate.machine, gate.taken_over))
-        if not gate.taken_over.is_set and not ((yield from Wait(gate.taken_over, POLL_SECONDS)) and gate.is_current):
+            self._has_seen_locks = True
+            yield Spawn(self._take_over(gate.machine, gate.start_take_over()))
+        taken_over = gate.taken_over
+        assert taken_over is not None, "the range has begun to take over its locks"
+        if not taken_over.is_set and not ((yield from Wait(taken_over, POLL_SECONDS)) and gate.is_current):
             return Busy("the range's leader is taking over the locks of the previous one")
         if isinstance(message, LockKeys):
             return (yield from self._lock(request, gate, message))
@@ -206,7 +219,7 @@ class LockService:
             if owner is None:
                 return LocksRenewed(0)
             owner.conn_id, owner.expires_at = request.conn_id, now + LOCK_SECONDS
-            return LocksRenewed(len(list(handover.locks_in_span(owner, gate.machine.start, gate.machine.end))))
+            return LocksRenewed(len(list(owner.locks_in(gate.machine.start, gate.machine.end))))
         if owner is not None and message.keys:
             self.table.release(owner, message.keys, message.kept_modes, now)
         elif owner is not None:

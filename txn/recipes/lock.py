@@ -1,8 +1,9 @@
 """Locks, leaderships and semaphore permits, which are all places in a line of entries (rules D1 and D3)."""
 
+from collections.abc import Callable
 from contextlib import suppress
 from struct import Struct
-from typing import Final
+from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Spawn, Wait
 from argosy.txn.client.database import KvDatabase
@@ -19,6 +20,28 @@ from argosy.txn.recipes.view import SpanView
 # The number of permits, and a serial number that tells the entries at one key apart. A candidate's value follows.
 ENTRY_HEADER: Final = Struct(">IQ")
 WAIT_SECONDS_MIN: Final = 0.001
+WAIT_REPORT_SECONDS: Final = 0.5
+
+
+class Sharing(NamedTuple):
+    """The value of the entry of a lock that can be shared. Entries of one `party` do not wait for each other."""
+
+    is_shared: bool
+    party: bytes
+
+    def encode(self) -> bytes:
+        """Return the value."""
+        return bytes((self.is_shared,)) + self.party
+
+    @staticmethod
+    def decode(value: bytes) -> "Sharing":
+        """Decode a value. That of an older release is empty, and stands for an exclusive lock."""
+        return Sharing(value[:1] == b"\x01", value[1:])
+
+    def is_excluded_by(self, value: bytes) -> bool:
+        """Return whether an older entry with this value must go before this one has the lock."""
+        other = Sharing.decode(value)
+        return not (self.is_shared and other.is_shared) and not (self.party and self.party == other.party)
 
 
 class Contender:
@@ -26,6 +49,9 @@ class Contender:
 
     `token` is the version of the entry, and 0 until the place is acquired. A caller that does not see `acquire` finish
     must abandon `entry`.
+
+    Before `acquire`, a caller may replace `waits_for`, which tells from its value whether an older entry counts. It may
+    also set `on_wait`, which gets the value of the last such entry twice a second, and can end the wait by raising.
     """
 
     def __init__(
@@ -40,6 +66,8 @@ class Contender:
         self.entry = Entry(database, name_prefix(kind, name), lease)
         self.description = f"{kind} {name!r}"
         self.token = 0
+        self.waits_for: Callable[[bytes], bool] = lambda value: True
+        self.on_wait: Callable[[bytes], Coro[None]] | None = None
         self._router = database.router
         self._permits = permits
         self._value = check_entry_value(value, "a candidate's value is")
@@ -94,7 +122,9 @@ class Contender:
         yield from view.load()
         for value, _ in view.rows.values():
             self._check_permits(value)
-        return len(view.rows) < self._permits
+        return (
+            len([each for each, _ in view.rows.values() if self.waits_for(each[ENTRY_HEADER.size :])]) < self._permits
+        )
 
     def _wait_for_turn(self, view: SpanView, deadline: Deadline) -> Coro[None]:
         """Set `token` once fewer than `permits` entries are older, or return at the deadline."""
@@ -105,7 +135,14 @@ class Contender:
                 return
             # Only its predecessor concerns the waiter for a lock, so a release wakes one waiter.
             predecessor = ahead[-1] if self._permits == 1 else None
-            changed = yield from view.follow(deadline, predecessor)
+            wait = (
+                deadline
+                if self.on_wait is None
+                else Deadline(self._router, min(deadline.remaining, WAIT_REPORT_SECONDS))
+            )
+            changed = yield from view.follow(wait, predecessor)
+            if self.on_wait is not None and not changed:
+                yield from self.on_wait(view.rows[ahead[-1]][0][ENTRY_HEADER.size :])
             ahead = self._keys_ahead(view)
             if self.entry.lease_remaining() <= 0 or (changed and predecessor is not None and ahead):
                 yield from view.narrow([*ahead, self.entry.key], deadline)
@@ -120,7 +157,7 @@ class Contender:
         older = sorted([(version, key, value) for key, (value, version) in view.rows.items() if version < own[1]])
         for _, _, value in older:
             self._check_permits(value)
-        return [key for _, key, _ in older]
+        return [key for _, key, value in older if self.waits_for(value[ENTRY_HEADER.size :])]
 
     def _check_permits(self, value: bytes) -> None:
         permits, _ = ENTRY_HEADER.unpack_from(value)

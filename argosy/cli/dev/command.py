@@ -7,7 +7,7 @@ import trio
 
 from argosy.cli.dev.layout import DEFAULT_NODES, NODES_MAX, PORT_MAX
 from argosy.cli.dev.supervisor import run_cluster
-from argosy.cli.support.options import DEFAULT_ADDRESS
+from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.transport.address import parse_address
 
@@ -43,7 +43,10 @@ from argosy.node.transport.address import parse_address
     type=click.IntRange(0, PORT_MAX),
     help="Serve etcd's v3 API on this port, usually 2379, and on the following ones; 0 picks free ports.",
 )
-def dev_command(nodes: int | None, data: Path | None, port: int, **gateway_ports: int | None) -> None:
+@click.option("--postgres-defaults", is_flag=True, help=POSTGRES_DEFAULTS_HELP)
+def dev_command(
+    nodes: int | None, data: Path | None, port: int, postgres_defaults: bool, **gateway_ports: int | None
+) -> None:
     """Run a local cluster in this terminal, until Ctrl-C or SIGTERM.
 
     The command waits until the cluster is ready, prints how to connect and where the web console is, and shows the
@@ -52,5 +55,5 @@ def dev_command(nodes: int | None, data: Path | None, port: int, **gateway_ports
     ports = {name: first for name, first in gateway_ports.items() if first is not None}
     for name in ports:
         PROTOCOLS[name].require_installed()
-    if failure := trio.run(run_cluster, nodes, data, port, ports):
+    if failure := trio.run(run_cluster, nodes, data, port, ports, postgres_defaults):
         raise click.ClickException(failure)

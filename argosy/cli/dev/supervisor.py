@@ -43,7 +43,9 @@ class NodeProcess:
     error: str = ""
 
 
-async def run_cluster(count: int | None, data: Path | None, port: int, gateway_ports: dict[str, int]) -> str | None:
+async def run_cluster(
+    count: int | None, data: Path | None, port: int, gateway_ports: dict[str, int], postgres_defaults: bool = False
+) -> str | None:
     """Run a cluster until a signal arrives. Returns the reason if it failed instead."""
     hangup = [] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]  # nohup ignores it.
     # The signals are caught first, so that none of them can prevent the removal of the temporary directory.
@@ -56,7 +58,7 @@ async def run_cluster(count: int | None, data: Path | None, port: int, gateway_p
             else f"The data is in the temporary directory {root}, which is deleted on exit; pass --data to keep it."
         )
         messages.print_notice(f"Starting {format_count(len(plans), 'node')}. {storage}")
-        supervisor = Supervisor(plans)
+        supervisor = Supervisor(plans, ("--postgres-defaults",) if postgres_defaults else ())
         async with trio.open_nursery() as nursery:
             nursery.start_soon(supervisor.handle_signals, signals)
             await supervisor.run()
@@ -69,7 +71,8 @@ async def run_cluster(count: int | None, data: Path | None, port: int, gateway_p
 class Supervisor:
     """The node processes of one cluster. `failure` is the reason if the cluster ended without a signal."""
 
-    def __init__(self, plans: list[NodePlan]) -> None:
+    def __init__(self, plans: list[NodePlan], options: tuple[str, ...] = ()) -> None:
+        self._options = options  # of `argosy start`, for all nodes
         self.failure: str | None = None
         self._plans = plans
         self._nodes: list[NodeProcess] = []
@@ -97,7 +100,7 @@ class Supervisor:
     async def _start_nodes(self, watchers: trio.Nursery) -> None:
         """Start the nodes one after another, so that their ids match their numbers."""
         for plan in self._plans:
-            command = [sys.executable, "-m", "argosy.cli.dev.node", "start", "--log-json"]
+            command = [sys.executable, "-m", "argosy.cli.dev.node", "start", "--log-json", *self._options]
             command += [f"--data={plan.directory}", f"--listen={plan.listen}"]
             command += [f"--join={self._nodes[0].address}"] if self._nodes else []
             command += gateway_options(plan)

@@ -11,6 +11,10 @@ from click.core import ParameterSource
 if TYPE_CHECKING:
     from argosy.cli.support.target import Target
 
+POSTGRES_DEFAULTS_HELP = (
+    "Give the cluster's new PostgreSQL connections PostgreSQL's defaults: READ COMMITTED, locks that wait, sequences "
+    "in call order, and an error for an unknown database."
+)
 DEFAULT_ADDRESS = "127.0.0.1:4480"
 COUNT_TYPE = click.IntRange(0, 1 << 50)
 ID_TYPE = click.IntRange(1, 1 << 50)  # Node and range ids. Messages cannot encode much larger integers.

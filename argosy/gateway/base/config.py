@@ -25,6 +25,7 @@ class GatewayConfig:
     incarnation: int = 0
     cluster_id: int = 0
     etcd_url: str = ""
+    postgres_defaults: bool = False
 
     @property
     def protocols(self) -> str:

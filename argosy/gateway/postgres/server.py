@@ -16,11 +16,11 @@ from argosy.gateway.base.context import Gateway
 from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
+from argosy.gateway.postgres.databases import Databases
 from argosy.gateway.postgres.housekeeping import return_memory
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
-from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.runtime.sql_workspace import system_workspace
 from argosy.sql.base.dialect import Dialect
@@ -30,7 +30,6 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.settings.definitions import CONNECTIONS_MAX
-from argosy.sql.storage.databases import resolve_database
 from argosy.txn.protocol.errors import Unavailable
 
 STARTING_MAX: Final = 1_000  # With this many connections not logged in, a new one displaces the oldest.
@@ -76,6 +75,7 @@ class _Server:
         self._workspace = system_workspace()
         self._workspace.clock, self._workspace.run_in_thread = Clock().now, self._shared.threads.run
         self._started_at = wall_time()
+        self._databases = Databases(gateway.config.postgres_defaults)
         # By user number and database id, the most recently used last.
         self._engines: dict[tuple[int | None, int], PostgresEngine] = {}
         self._starting: dict[trio.CancelScope, None] = {}  # oldest first
@@ -142,26 +142,24 @@ class _Server:
             connection.cancel()
 
     async def _serve_client(self, channel: Channel, client: Client) -> None:
-        database_id = await self._find_database(client.database)
+        gateway = self._shared.gateway
+        database_id, settings, warning = await gateway.run(self._databases.find(gateway.database, client.database))
         if len(self._connections) >= CONNECTIONS_MAX:
             hint = f"a gateway serves {CONNECTIONS_MAX} connections; use smaller pools, or connect to another node"
             raise SqlError("53300", "sorry, too many clients already", hint=hint)
         pid = self._new_pid()
         engine = self._engine_of(client.user, database_id)
         rights = replace(self._rights_of(client.user), started_at=self._started_at, addresses=channel.addresses())
-        session = PostgresSession(engine, client.name, client.database, int.from_bytes(pid), client.options, rights)
+        session = PostgresSession(
+            engine, client.name, client.database, int.from_bytes(pid), client.options, rights, settings
+        )
+        if warning:
+            session.warn(warning)
         connection = self._connections[pid] = Connection(self._shared, channel, client, session, pid + os.urandom(4))
         try:
             await connection.serve()
         finally:
             del self._connections[pid]
-
-    async def _find_database(self, name: str) -> int:
-        gateway = self._shared.gateway
-        try:
-            return await gateway.run(resolve_database(gateway.database.with_keyspace(SQL_SPACE), name))
-        except Unavailable as error:
-            raise SqlError("57P03", f'cannot look up the database "{name}": {error}') from None
 
     def _rights_of(self, user: User | None) -> Backend:
         """Return the rights that the system tables report. The nodes enforce them."""

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.locks import locks_writes, reading_after_locks
 from argosy.sql.executor.references.actions import compile_action
 from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table, table_links
 from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again, check_written
@@ -20,7 +21,9 @@ from argosy.sql.expression.compiler import Rows
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.row_decoder import KeyValues
+from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted
 
 # A cascade down a tree reads the same table once per level. Without an index, it builds one in memory after this many.
 SCANS_BEFORE_HASHING = 2
@@ -71,7 +74,8 @@ class Enforcer:
                 self._add_check(link, link.values_to_check(_new_values(link, changes)), from_parent=False)
             for link in links.to_children if not table.triggers_disabled else ():
                 for deleted in (True, False):
-                    caused = yield from self._act(link, _removed_values(link, changes, deleted), deleted)
+                    with reading_after_locks(self._state.transaction):
+                        caused = yield from self._act(link, _removed_values(link, changes, deleted), deleted)
                     if caused:
                         queue.append((link.child, caused))
 
@@ -84,7 +88,7 @@ class Enforcer:
         immediate: list[Check] = []
         for check in self._checks:
             (self._state.deferred_checks if is_deferred(check.link.key, self._state) else immediate).append(check)
-        yield from _run_checks(immediate, self._state.transaction)
+        yield from _run_checks(immediate, self._state)
 
     def _add_check(self, link: Link, values: list[Value], from_parent: bool) -> None:
         if values:
@@ -95,6 +99,8 @@ class Enforcer:
         if not removed:
             return None
         action, transaction = link.key.on_delete if deleted else link.key.on_update, self._state.transaction
+        if self._state.is_read_committed:  # If the parent's lock is lost, a child can appear before the commit.
+            self._state.rechecks.append(Check(link, list(removed), from_parent=True))
         if action == "restrict" and self._state.setting("defer_foreign_keys") == "off":
             yield from link.read_children(removed, transaction, _refuse(link, from_parent=True))
             return None
@@ -185,14 +191,19 @@ def _refuse(link: Link, from_parent: bool) -> RowSink:
     return refuse
 
 
-def _run_checks(checks: Iterable[Check], transaction: KvTransaction) -> Coro[None]:
+def _run_checks(checks: Iterable[Check], state: TransactionState) -> Coro[None]:
     """Run the checks, with one batch of lookups for all those of the same kind."""
+    transaction = state.transaction
     merged: dict[tuple[Link, bool], dict[Value, None]] = {}
     for link, values, from_parent in checks:
         merged.setdefault((link, from_parent), {}).update(dict.fromkeys(values))
     for (link, from_parent), distinct in merged.items():
-        if orphaned := (yield from link.without_parent(list(distinct), transaction)):
-            yield from link.read_children(orphaned, transaction, _refuse(link, from_parent and bool(link.parent)))
+        lock = locks_writes(transaction, link.child)
+        if state.is_read_committed and not lock:  # A load of unpublished storage may have too many parents to lock.
+            state.kept_reads = ALL_KEYS
+        if orphaned := (yield from link.without_parent(list(distinct), transaction, lock)):
+            with reading_after_locks(transaction):
+                yield from link.read_children(orphaned, transaction, _refuse(link, from_parent and bool(link.parent)))
 
 
 def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool) -> Coro[None]:
@@ -205,8 +216,17 @@ def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool
             current[check.link] = yield from _current_links(check.link, schema, state.transaction)
         for link in current[check.link]:
             (due if at_commit or not is_deferred(link.key, state) else waiting).append(check._replace(link=link))
-    yield from _run_checks(due, state.transaction)
+    yield from _run_checks(due, state)
     state.deferred_checks = [*waiting, *unique]
+
+
+def recheck_constraints(state: TransactionState) -> Coro[None]:
+    """Repeat the `rechecks` at the snapshot of the commit. Only a lost lock lets one fail, which raises Aborted."""
+    state.deferred_checks = list(state.rechecks)
+    try:
+        yield from run_deferred_checks((yield from state.current_schema()), state, at_commit=True)
+    except SqlError as error:
+        raise Aborted(f"a concurrent transaction has made this one violate a constraint: {error.message}") from error
 
 
 def _current_links(link: Link, schema: Schema, transaction: KvTransaction) -> Coro[list[Link]]:

@@ -15,6 +15,7 @@ from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
 from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.write_buffer import get_values
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner.plan import table_fields
@@ -23,7 +24,9 @@ from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_to
 from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
+from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import KEY_SHARE
 
 Value = tuple[Any, ...]
 KeyEncoder = Callable[[Value], bytes | None]
@@ -156,8 +159,10 @@ class Link:
             constraint=self.key.name,
         )
 
-    def without_parent(self, values: Sequence[Value], transaction: KvTransaction) -> Coro[list[Value]]:
-        """Return those of `values` that no parent has."""
+    def without_parent(
+        self, values: Sequence[Value], transaction: KvTransaction, lock: bool = False
+    ) -> Coro[list[Value]]:
+        """Return those of `values` that no parent has. With `lock`, READ COMMITTED keeps the others from losing it."""
         if self.problem is not None:
             raise SqlError(self.problem.state, self.problem.message, hint=self.problem.hint)
         if self._parent_key is None:
@@ -167,9 +172,21 @@ class Link:
             for value in values
             if (key := self._parent_key(value)) is not None and not (self._is_primary and is_key_too_long(key))
         }
-        stored = yield from get_values(transaction, list(keys.values()))
-        present = {value for value, row in zip(keys, stored, strict=True) if row is not None}
-        return [each for each in values if each not in present]
+        exists = (yield from self._lock_parents(keys.values(), transaction)) if lock else {}
+        if unknown := [key for key in keys.values() if key not in exists]:
+            with reading_after_locks(transaction):
+                stored = yield from get_values(transaction, unknown)
+            exists.update((key, row is not None) for key, row in zip(unknown, stored, strict=True))
+        return [each for each in values if each not in keys or not exists[keys[each]]]
+
+    def _lock_parents(self, keys: Iterable[bytes], transaction: KvTransaction) -> Coro[dict[bytes, bool]]:
+        """Keep the parents that the transaction has not written. Returns for some of them whether they exist."""
+        inner = published(transaction)
+        unwritten = sorted({key for key in keys if inner.range_key(key) not in inner.state.writes})
+        if self.parent is None or not unwritten or not locks_writes(transaction, self.parent):
+            return {}
+        exists = (yield from lock_keys(transaction, self.parent, unwritten, KEY_SHARE)).exists
+        return {key[1:]: each for key, each in exists.items()}
 
     # -- Children ----------------------------------------------------------------------------------------------------
 

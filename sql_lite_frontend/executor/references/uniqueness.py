@@ -10,12 +10,14 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.limits import LOOKUP_SPANS
+from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import WriteBuffer, unique_violation
 from argosy.sql.storage.catalog import Index, Table, all_tables
 from argosy.sql.storage.index_entries import IndexEncoder
-from argosy.sql.storage.long_keys import head_of, prefix_span
+from argosy.sql.storage.long_keys import head_of, prefix_span, stored_key
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import NO_KEY_UPDATE
 
 
 class UniqueCheck(NamedTuple):
@@ -51,7 +53,12 @@ def find_duplicates(
 def check_written(table: Table, buffer: WriteBuffer, state: TransactionState) -> Coro[None]:
     """Check the entries of a flushed buffer. Raises 23505, unless the constraint is deferred."""
     for index, values in buffer.unchecked.items():
-        waiting = yield from _check(table, index, values, state, at_commit=False)
+        if locks_writes(state.transaction, table):
+            keys = sorted({stored_key(table.index_prefix(index) + each) for each in values})
+            yield from lock_keys(state.transaction, table, keys, NO_KEY_UPDATE)
+            state.rechecks.append(UniqueCheck(table.id, index.id, values))
+        with reading_after_locks(state.transaction):
+            waiting = yield from _check(table, index, values, state, at_commit=False)
         state.deferred_checks.extend(waiting)
 
 

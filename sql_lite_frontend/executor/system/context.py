@@ -9,13 +9,14 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.generation.keys import last_key
+from argosy.sql.executor.system.lock_listing import list_locks
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Schema, Sequence, Table, View, all_enums, all_extensions
 from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.key_encoding import SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, prefix_end
-from argosy.sql.system.context import CatalogCache, Size, SystemContext, TableRows
+from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext, TableRows
 from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import CatalogObjects, Relation
 from argosy.sql.system.rows.tables import table_rows
@@ -49,6 +50,7 @@ class StatementContext(SystemContext):
         self._sizes: dict[int, Size] = {}
         self._last_values: dict[int, int | None] = {}
         self._databases: dict[str, int] | None = None
+        self._locks: list[ShownLock] | None = None
         self._restarts = 0
 
     def table(self, schema: str, name: str) -> TableRows:
@@ -82,6 +84,10 @@ class StatementContext(SystemContext):
         """Return the ids of the databases other than the default one, by name."""
         return self._wait(self._read_databases) if self._databases is None else self._databases
 
+    def locks(self) -> list[ShownLock]:
+        """Return the locks that are held or awaited in the cluster."""
+        return self._wait(self._read_locks) if self._locks is None else self._locks
+
     def setting(self, name: str) -> str:
         """Return the value of a setting."""
         return self._state.setting(name)
@@ -106,6 +112,9 @@ class StatementContext(SystemContext):
 
     def _read_databases(self) -> Coro[None]:
         self._databases = yield from created_databases(self._state.transaction)
+
+    def _read_locks(self) -> Coro[None]:
+        self._locks = yield from list_locks(self._state.session.locker.database)
 
     def _read_sizes(self, tables: Iterable[Relation]) -> Coro[None]:
         estimates = self._state.table_sizes

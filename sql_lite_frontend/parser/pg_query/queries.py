@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -20,7 +21,11 @@ if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
 
 TRAILING_FIELDS = ("sortClause", "limitCount", "limitOffset")
-# FOR UPDATE needs no lock, because a transaction is aborted if a row that it read changes before it writes.
+_LOCK_MODES = {
+    "LCS_FORKEYSHARE": "key share", "LCS_FORSHARE": "share", "LCS_FORNOKEYUPDATE": "no key update",
+    "LCS_FORUPDATE": "update",
+}  # fmt: skip
+_LOCK_POLICIES = {"LockWaitBlock": "wait", "LockWaitSkip": "skip", "LockWaitError": "nowait"}
 _COMMON_FIELDS = ("op", "limitOption", "withClause", "lockingClause", *TRAILING_FIELDS)
 _SELECT_FIELDS = (
     "targetList", "fromClause", "whereClause", *_COMMON_FIELDS, "groupClause", "groupDistinct", "havingClause",
@@ -116,6 +121,8 @@ class QueryTranslator(QueryBudget):
             parts.append(left["rarg"])
             left = left["larg"]
         operands = tuple(self.query(each) for each in (left, *reversed(parts)))
+        if locks := _locks(fields):
+            operands = tuple(_with_locks(each, locks) for each in operands)
         return ast.SetOperation(operator.lower(), keeps_all, operands, *self._trailing_clauses(fields), -1, POSTGRES)
 
     def _trailing_clauses(self, fields: Node) -> Trailing:
@@ -149,7 +156,19 @@ class QueryTranslator(QueryBudget):
         windows = tuple((each["name"], window(translator, each)) for each in definitions)
         trailing = self._trailing_clauses(fields)
         return ast.Select(
-            outputs, source, joins, where, group, having, *trailing, is_distinct, distinct_on, windows, POSTGRES, sets
+            outputs,
+            source,
+            joins,
+            where,
+            group,
+            having,
+            *trailing,
+            is_distinct,
+            distinct_on,
+            windows,
+            POSTGRES,
+            sets,
+            _locks(fields),
         )
 
     def select_list(self, nodes: list[Node]) -> tuple[ast.SelectItem, ...]:
@@ -159,6 +178,24 @@ class QueryTranslator(QueryBudget):
             raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", location)
         targets = [each["ResTarget"] for each in nodes]
         return tuple([ast.SelectItem(self._translator.expression(each["val"]), output_name(each)) for each in targets])
+
+
+def _locks(fields: Node) -> tuple[ast.LockClause, ...]:
+    return tuple(
+        ast.LockClause(
+            _LOCK_MODES[each["strength"]],
+            tuple(table["RangeVar"]["relname"] for table in each.get("lockedRels", ())),
+            _LOCK_POLICIES[each["waitPolicy"]],
+        )
+        for each in (node["LockingClause"] for node in fields.get("lockingClause", ()))
+    )
+
+
+def _with_locks(query: ast.Query, locks: tuple[ast.LockClause, ...]) -> ast.Query:
+    """Let an operand of a set operation lock its rows."""
+    if isinstance(query, ast.SetOperation):
+        return replace(query, operands=tuple(_with_locks(each, locks) for each in query.operands))
+    return replace(query, locks=query.locks + locks) if isinstance(query, ast.Select) else query
 
 
 def _check_keys(keys: Sequence[ast.Expression], clause: str) -> None:

@@ -15,6 +15,7 @@ from argosy.sql.parser.pg_query.translator import Translator
 from argosy.sql.parser.statement import Statement, Tagged
 from argosy.sql.parser.utility import postgres_ast
 from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS, COLUMN_OPTIONS, TEXT_OPTIONS
+from argosy.sql.parser.utility.session_ast import TABLE_LOCK_MODES
 
 _ENDINGS = {"COMMIT": "commit", "ROLLBACK": "rollback"}
 _SAVEPOINTS: dict[str, Callable[[str], Statement]] = {
@@ -69,11 +70,13 @@ def _is_on(option: Node | None) -> bool | None:
 
 
 def _transaction(_: Translator, fields: Node) -> Tagged:
-    """Translate transaction control. Every transaction is serializable, which satisfies each isolation level."""
+    """Translate transaction control."""
     kind = fields["kind"].removeprefix("TRANS_STMT_")
     if kind in ("BEGIN", "START"):
-        read_only = _is_on(_options(fields.get("options")).get("transaction_read_only"))
-        return ast.TransactionStmt("begin", read_only), "BEGIN" if kind == "BEGIN" else "START TRANSACTION"
+        read_only, isolation = _transaction_modes(fields.get("options"))
+        return ast.TransactionStmt(
+            "begin", read_only, False, isolation
+        ), "BEGIN" if kind == "BEGIN" else "START TRANSACTION"
     if kind in _ENDINGS:
         return ast.TransactionStmt(_ENDINGS[kind], chain="chain" in fields), kind
     if kind in _SAVEPOINTS:
@@ -93,12 +96,21 @@ def _set(_: Translator, fields: Node) -> Tagged:
         return ast.Set(name, value, is_local), "SET"
     if kind != "VAR_SET_MULTI" or name == "transaction snapshot":
         raise unsupported("SET TRANSACTION SNAPSHOT" if kind == "VAR_SET_MULTI" else "SET FROM CURRENT")
-    read_only = _is_on(_options(fields["args"]).get("transaction_read_only"))
-    if name == "transaction":
-        return ast.SetTransaction(read_only), "SET"
-    if read_only is None:
-        return ast.Set("default_transaction_isolation", None, is_local), "SET"
-    return ast.Set("default_transaction_read_only", "on" if read_only else "off", is_local), "SET"
+    return ast.SetTransaction(*_transaction_modes(fields["args"]), name != "transaction"), "SET"
+
+
+def _alter_database(translator: Translator, fields: Node) -> Tagged:
+    change, _ = _set(translator, fields["setstmt"])
+    if not isinstance(change, ast.Set | ast.Reset):
+        raise unsupported("ALTER DATABASE with transaction modes", hint="SET default_transaction_isolation instead")
+    value = change.value if isinstance(change, ast.Set) else None
+    return postgres_ast.AlterDatabase(fields["dbname"], change.name, value), "ALTER DATABASE"
+
+
+def _transaction_modes(nodes: list[Node] | None) -> tuple[bool | None, str]:
+    options = _options(nodes)
+    level = options.get("transaction_isolation")
+    return _is_on(options.get("transaction_read_only")), "" if level is None else _text(level["arg"])
 
 
 def _set_constraints(translator: Translator, fields: Node) -> Tagged:
@@ -206,14 +218,13 @@ def _vacuum(translator: Translator, fields: Node) -> Tagged:
     """Translate VACUUM or ANALYZE. Old versions are collected and tables are sampled without being asked."""
     tables = tuple(translator.table_name(each["VacuumRelation"]["relation"]) for each in fields.get("rels", ()))
     if "is_vacuumcmd" in fields:
-        return postgres_ast.NoEffect(tables, in_transaction=False), "VACUUM"
+        return postgres_ast.NoEffect(tables, refuses_blocks=True), "VACUUM"
     return postgres_ast.NoEffect(tables), "ANALYZE"
 
 
 def _lock(translator: Translator, fields: Node) -> Tagged:
-    """Translate LOCK. Transactions are serializable without it."""
     tables = tuple(translator.table_name(each) for each in fields["relations"])
-    return postgres_ast.NoEffect(tables, in_transaction=True), "LOCK TABLE"
+    return ast.LockTables(tables, TABLE_LOCK_MODES[fields["mode"] - 1], "nowait" in fields), "LOCK TABLE"
 
 
 RULES: dict[str, Rule[Tagged]] = {
@@ -231,6 +242,7 @@ RULES: dict[str, Rule[Tagged]] = {
     "ExplainStmt": rule(_explain, "query", "options"),
     "CopyStmt": rule(_copy, "relation", "query", "attlist", "is_from", "filename", "options"),
     "VacuumStmt": rule(_vacuum, "options", "rels", "is_vacuumcmd"),
+    "AlterDatabaseSetStmt": rule(_alter_database, "dbname", "setstmt"),
     "LockStmt": rule(_lock, "relations", "mode", "nowait"),
     "UnlistenStmt": rule(lambda *_: (postgres_ast.NoEffect(), "UNLISTEN"), "conditionname"),
     "CheckPointStmt": rule(lambda *_: (postgres_ast.NoEffect(), "CHECKPOINT")),

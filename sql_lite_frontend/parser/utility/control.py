@@ -6,6 +6,7 @@ from argosy.sql.base.settings import SETTINGS
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.tokens import TokenReader
+from argosy.sql.parser.utility.session_ast import TABLE_LOCK_MODES
 
 ISOLATION_LEVELS = ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED")
 SETTING_PHRASES = {
@@ -76,6 +77,15 @@ def _savepoint(reader: TokenReader) -> ast.Savepoint:
 def _release(reader: TokenReader) -> ast.Release:
     reader.expect("RELEASE")
     return ast.Release(_savepoint_name(reader))
+
+
+def _lock(reader: TokenReader) -> ast.LockTables:
+    reader.expect("LOCK")
+    reader.accept("TABLE")
+    tables, mode = reader.separated(reader.table_name), "access exclusive"
+    if reader.accept("IN"):
+        mode = reader.expect_any(*(f"{each.upper()} MODE" for each in TABLE_LOCK_MODES)).lower().removesuffix(" mode")
+    return ast.LockTables(tables, mode, reader.accept("NOWAIT"))
 
 
 def _set(reader: TokenReader) -> ast.Set | ast.SetTransaction | ast.SetConstraints:
@@ -151,6 +161,7 @@ _READERS: dict[str, Callable[[TokenReader], Statement | None]] = {
     **dict.fromkeys(("BEGIN", "START"), _begin),
     **dict.fromkeys(("COMMIT", "END", "ROLLBACK", "ABORT"), _end),
     "SAVEPOINT": _savepoint,
+    "LOCK": _lock,
     "RELEASE": _release,
     "SET": _set,
     "RESET": _reset,

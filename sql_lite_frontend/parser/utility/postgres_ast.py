@@ -104,6 +104,15 @@ class CreateDatabase:
 
 
 @dataclass(frozen=True, slots=True)
+class AlterDatabase:
+    """ALTER DATABASE ... SET, or RESET if `value` is None. An empty `setting` stands for all."""
+
+    name: str
+    setting: str
+    value: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class DropDatabase:
     """A DROP DATABASE statement."""
 
@@ -113,13 +122,13 @@ class DropDatabase:
 
 @dataclass(frozen=True, slots=True)
 class NoEffect:
-    """A statement that has nothing to do here, such as VACUUM, LOCK or UNLISTEN. Its `tables` must exist.
+    """A statement that has nothing to do here, such as VACUUM or UNLISTEN. Its `tables` must exist.
 
-    `in_transaction` is true if it needs a transaction block, and false if it cannot run in one.
+    `refuses_blocks` is true if it cannot run in a transaction block.
     """
 
     tables: tuple[ast.TableName, ...] = ()
-    in_transaction: bool | None = None
+    refuses_blocks: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,17 +2,24 @@
 
 from dataclasses import dataclass
 
+# In the order in which PostgreSQL numbers them.
+TABLE_LOCK_MODES = (
+    "access share", "row share", "row exclusive", "share update exclusive", "share", "share row exclusive", "exclusive",
+    "access exclusive",
+)  # fmt: skip
+
 
 @dataclass(frozen=True, slots=True)
 class TransactionStmt:
     """A transaction control statement. `action` is `begin`, `commit` or `rollback`.
 
-    `read_only` is the access mode of BEGIN, if it has one. `chain` is true for AND CHAIN.
+    `read_only` and `isolation` are the modes of BEGIN, if it has them. `chain` is true for AND CHAIN.
     """
 
     action: str
     read_only: bool | None = None
     chain: bool = False
+    isolation: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +45,11 @@ class RollbackTo:
 
 @dataclass(frozen=True, slots=True)
 class SetTransaction:
-    """A SET TRANSACTION statement, with its access mode if it has one."""
+    """A SET TRANSACTION statement, with the modes that it has. SET SESSION CHARACTERISTICS is `for_session`."""
 
     read_only: bool | None
+    isolation: str = ""
+    for_session: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,9 +8,7 @@ from functools import partial
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.functions.registry import Function, in_postgres
-from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.session import call_session
-from argosy.sql.planner.binding.site import Site
 
 _LOCK_FUNCTIONS = {
     "pg_advisory_lock": "void",
@@ -30,20 +28,20 @@ def _refuse_signal(name: str, *_: Value) -> bool:
     raise SqlError("0A000", f"{name} is not supported", hint="cancel or close the connection from its client")
 
 
-def _refuse_shared(_: Arguments, site: Site) -> None:
-    raise SqlError("0A000", "shared advisory locks are not supported", site.location, "use an exclusive lock")
-
-
 FUNCTIONS = (
     # Before DROP DATABASE, tools call these for the other sessions in pg_stat_activity, which shows none.
     *(
         in_postgres(name, "int4", "bool", partial(_refuse_signal, name), volatile=True)
         for name in ("pg_cancel_backend", "pg_terminate_backend")
     ),
-    *(_in_session(name, key, result) for name, result in _LOCK_FUNCTIONS.items() for key in ("int8", "int4 int4")),
+    *(
+        _in_session(name + mode, key, result)
+        for name, result in _LOCK_FUNCTIONS.items()
+        for mode in ("", "_shared")
+        for key in ("int8", "int4 int4")
+    ),
     _in_session("pg_advisory_unlock_all", "", "void"),
     _in_session("pg_sleep", "float8", "void"),
     _in_session("pg_sleep_for", "interval", "void"),
     _in_session("set_config", "text text bool", "text", strict=False),  # A NULL value resets the setting.
-    form(_refuse_shared, *(f"{name}_shared" for name in _LOCK_FUNCTIONS)),
 )

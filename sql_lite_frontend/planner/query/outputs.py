@@ -112,8 +112,9 @@ def finish_query(
     query: ast.Query,
     clause: ClauseBinder,
     distinct_keys: int = 0,
+    locks: tuple[plan.LockTarget, ...] = (),
 ) -> QueryPlan:
-    """Add the output projection, DISTINCT, ORDER BY, LIMIT and OFFSET.
+    """Add the output projection, DISTINCT, ORDER BY, the locks of rows, LIMIT and OFFSET.
 
     `order` holds the bound sort expressions, of which the first `distinct_keys` are those of DISTINCT ON.
     """
@@ -122,8 +123,8 @@ def finish_query(
         source = plan.Project(source, (*source.fields, *shared), (*source.fields, *shared.values()))
         outputs, order = ([shared.get(each, each) for each in part] for part in (outputs, order))
     order = list(map(sort_value, order, query.order_by))
-    if not distinct and (order or query.limit is not None) and any(map(nodes.is_volatile, outputs)):
-        return _project_last(source, outputs, names, order, query, clause, distinct_keys)
+    if locks or (not distinct and (order or query.limit is not None) and any(map(nodes.is_volatile, outputs))):
+        return _project_last(source, outputs, names, order, query, clause, distinct_keys, locks)
     positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
     extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
     outputs, fields, unknowns = _typed_outputs(outputs, names)
@@ -137,8 +138,7 @@ def finish_query(
         outputs, fields, distinct = fields, [output_field(each, each.name) for each in fields], False
     hidden = [output_field(each, "order") for each in extra]
     node: plan.Node = plan.Project(source, (*outputs, *extra), (*fields, *hidden))
-    if distinct:
-        node = plan.Distinct(node)
+    node = plan.Distinct(node) if distinct else node
     hidden_fields = iter(hidden)
     keys = tuple(
         plan.SortKey(fields[position] if position >= 0 else next(hidden_fields), each.descending, each.nulls_first)
@@ -175,11 +175,12 @@ def _project_last(
     query: ast.Query,
     clause: ClauseBinder,
     distinct_keys: int,
+    locks: tuple[plan.LockTarget, ...],
 ) -> QueryPlan:
-    """Sort and limit the rows before the outputs are computed, so that `nextval` numbers the rows of the result."""
+    """Sort, lock and limit the rows before the outputs are computed, so that `nextval` numbers the result's rows."""
     node = source
     if order:
-        used = nodes.referenced_fields(*outputs)
+        used = nodes.referenced_fields(*outputs, *(field for each in locks for field in each.key))
         carried, keys = [each for each in node.fields if each in used], [output_field(each, "order") for each in order]
         pairs = zip(keys, query.order_by, strict=True)
         sort_keys = tuple(plan.SortKey(key, each.descending, each.nulls_first) for key, each in pairs)
@@ -187,6 +188,8 @@ def _project_last(
         if distinct_keys:
             node = plan.DistinctOn(node, tuple(keys[:distinct_keys]))
     limit, offset = _bind_row_count(query.limit, "LIMIT", clause), _bind_row_count(query.offset, "OFFSET", clause)
+    if locks:
+        node = plan.Lock(node, locks) if plan.is_volatile((limit, offset)) else plan.Lock(node, locks, limit, offset)
     if offset is None or plan.is_volatile((limit, offset)):
         node = node if limit is None and offset is None else plan.Limit(node, limit, offset)
         offset = None

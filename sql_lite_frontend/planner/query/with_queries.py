@@ -44,6 +44,8 @@ def plan_with_query(
 
 
 def _calls_volatile(query: ast.Query) -> bool:
+    if find_nodes(query, ast.LockClause):
+        return True
     return any(rules_of(each.dialect).functions.is_volatile(each.name) for each in find_nodes(query, ast.Call))
 
 

@@ -1,15 +1,17 @@
-"""CREATE DATABASE and DROP DATABASE, each of which is a transaction of its own, and database names in statements."""
+"""CREATE, ALTER and DROP DATABASE, and database names in statements."""
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.pg_query.script import PostgresStatement
-from argosy.sql.parser.utility.postgres_ast import CreateDatabase, DropDatabase
+from argosy.sql.parser.utility.postgres_ast import AlterDatabase, CreateDatabase, DropDatabase
+from argosy.sql.postgres.settings.definitions import require_settable, standard_value
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.databases import (
+    DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
     RESERVED_NAMES,
     create_database,
@@ -17,6 +19,9 @@ from argosy.sql.storage.databases import (
     drop_database,
     missing_database,
 )
+from argosy.sql.storage.login_settings import change_database_setting
+from argosy.sql.storage.unpublished.transaction import published
+from argosy.txn.client.revalidation import ALL_KEYS
 
 
 def change_databases(
@@ -37,6 +42,22 @@ def change_databases(
         state.session.notify(f'database "{name}" does not exist, skipping')
     else:
         raise missing_database(name)
+
+
+def alter_database(statement: AlterDatabase, backend: Backend, state: TransactionState) -> Coro[None]:
+    """Store a setting for the later logins to a database. Raises SqlError."""
+    name, setting, value = statement.name, statement.setting, statement.value
+    ids = {backend.database: backend.database_id} | dict.fromkeys(DEFAULT_NAMES, DEFAULT_DATABASE_ID)
+    ids |= yield from created_databases(state.transaction)
+    if name not in ids:
+        raise missing_database(name)
+    if setting in ("role", "session_authorization") or setting.startswith("transaction_"):
+        raise SqlError("0A000", f"ALTER DATABASE cannot set {setting}", hint="set it in the session instead")
+    if setting:
+        require_settable(setting)
+    value = None if value is None else standard_value(setting, value, backend.user, has_levels=True)
+    state.kept_reads = ALL_KEYS
+    yield from change_database_setting(published(state.transaction), ids[name], setting, value)
 
 
 def require_own_database(statement: PostgresStatement, backend: Backend) -> None:

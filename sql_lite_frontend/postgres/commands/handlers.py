@@ -20,7 +20,7 @@ from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.parser.utility.block_ast import Block
 from argosy.sql.postgres.commands.blocks import BlockRun
-from argosy.sql.postgres.commands.databases import change_databases
+from argosy.sql.postgres.commands.databases import alter_database, change_databases
 from argosy.sql.postgres.commands.explain import EXPLAIN_COLUMNS, explain_types, plan_as_json
 from argosy.sql.postgres.copying import CopyIn, start_copy_out
 from argosy.sql.postgres.cursors import Cursor, start_fetch
@@ -41,7 +41,6 @@ from argosy.sql.postgres.statements import (
 )
 from argosy.sql.postgres.templates import TemplateUse, plan_template
 from argosy.sql.postgres.transactions import Transactions
-from argosy.sql.session.planned import current_schema
 from argosy.sql.session.result import Result
 
 SHOW_ALL_COLUMNS = ("name", "setting", "description")
@@ -165,17 +164,19 @@ class Commands:
 
     def _control_transaction(self, portal: Portal, statement: ast.TransactionStmt) -> Coro[None]:
         transactions, state, read_only = self._transactions, self._transactions.state, statement.read_only
+        isolation = statement.isolation
         if statement.action != "begin":
             if statement.chain:
                 self._require_block(f"{statement.action.upper()} AND CHAIN", transactions.explicit)
-                read_only = state is not None and state.read_only
+                assert state is not None, "a transaction block is open"
+                read_only, isolation = state.read_only, state.setting("transaction_isolation")
             yield from self._end_transaction(portal, statement.action == "commit")
         elif transactions.explicit:
             self._state.warn("there is already a transaction in progress", "25001")
         if statement.action == "begin" or statement.chain:
             transactions.open()
             transactions.explicit = True
-            transactions.set_access_mode(read_only)
+            transactions.set_modes(read_only, isolation)
 
     def _end_transaction(self, portal: Portal, commit: bool) -> Coro[None]:
         transactions = self._transactions
@@ -198,14 +199,24 @@ class Commands:
 
     def _set_transaction(self, _: Portal, statement: ast.SetTransaction) -> Coro[None]:
         yield from ()
+        if statement.for_session:
+            state, access = self._transactions.state, {None: "", True: "on", False: "off"}[statement.read_only]
+            for name, value in (("read_only", access), ("isolation", statement.isolation)):
+                if value:
+                    self._state.set_config(f"default_transaction_{name}", value, False, state)
+            return
         if self._is_alone:
             self._state.warn("SET TRANSACTION can only be used in transaction blocks", "25P01")
-        self._transactions.set_access_mode(statement.read_only)
+        self._transactions.set_modes(statement.read_only, statement.isolation)
 
     def _set_constraints(self, portal: Portal, _: ast.SetConstraints) -> Coro[None]:
         if self._is_alone:
             self._state.warn("SET CONSTRAINTS can only be used in transaction blocks", "25P01")
             self._transactions.open()
+        yield from self._transactions.run(portal.prepared.parsed, ())
+
+    def _lock_tables(self, portal: Portal, _: ast.LockTables) -> Coro[None]:
+        self._require_block(portal.command, not self._is_alone)
         yield from self._transactions.run(portal.prepared.parsed, ())
 
     def _require_block(self, command: str, is_in_block: bool) -> None:
@@ -352,13 +363,11 @@ class Commands:
         return None
 
     def _check_tables(self, portal: Portal, statement: pg.NoEffect) -> Coro[None]:
-        if statement.in_transaction:
-            self._require_block(portal.command, not self._is_alone)
-        elif statement.in_transaction is False:
+        if statement.refuses_blocks:
             self._refuse_block(portal.command)
 
         def require_tables(state: TransactionState) -> Coro[None]:
-            schema = yield from current_schema(self._engine, state)
+            schema = yield from state.current_schema()
             for each in statement.tables:
                 if each.schema in ("", "public") and not (yield from schema.kind_of(state.transaction, each.name)):
                     raise SqlError("42P01", f'relation "{each.name}" does not exist')
@@ -370,6 +379,9 @@ class Commands:
         self._refuse_block(portal.command)
         self._objects.forget_mark()
         yield from self._transactions.run_standalone(partial(change_databases, statement, self._engine))
+
+    def _alter_database(self, _: Portal, statement: pg.AlterDatabase) -> Coro[None]:
+        return self._transactions.within(partial(alter_database, statement, self._state.backend), writes=True)
 
     def _do(self, _: Portal, statement: Block) -> Coro[None]:
         yield from self._objects.detach_portals(0)
@@ -385,7 +397,7 @@ class Commands:
 
 def _runs_outside_blocks(statement: Statement | None) -> bool:
     if isinstance(statement, pg.NoEffect):
-        return statement.in_transaction is False
+        return statement.refuses_blocks
     if isinstance(statement, pg.Discard):
         return statement.target == "all"
     return isinstance(statement, pg.CreateDatabase | pg.DropDatabase)
@@ -397,6 +409,7 @@ _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Result | None]]] = 
     **dict.fromkeys(_SAVEPOINT_COMMANDS, Commands._use_savepoint),
     ast.SetTransaction: Commands._set_transaction,
     ast.SetConstraints: Commands._set_constraints,
+    ast.LockTables: Commands._lock_tables,
     ast.Set: Commands._set,
     ast.Reset: Commands._reset,
     ast.ShowSetting: Commands._show,
@@ -409,6 +422,7 @@ _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Result | None]]] = 
     pg.Discard: Commands._discard,
     pg.Copy: Commands._copy,
     **dict.fromkeys((pg.CreateDatabase, pg.DropDatabase), Commands._change_databases),
+    pg.AlterDatabase: Commands._alter_database,
     pg.NoEffect: Commands._check_tables,
     Block: Commands._do,
     pg.Refused: Commands._refuse,

@@ -6,7 +6,7 @@ from datetime import UTC, timedelta, timezone, tzinfo
 from functools import lru_cache, partial
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.settings import BOOLEANS, SETTINGS, checked_value
+from argosy.sql.base.settings import BOOLEANS, DURATION, DURATION_UNITS, SETTINGS, checked_value, seconds_of
 from argosy.sql.base.system.backend import SERVER_VERSION
 from argosy.sql.base.text_formats.dates import find_zone
 from argosy.sql.base.text_formats.encodings import find_encoding
@@ -29,6 +29,7 @@ MESSAGE_LEVELS = (
     "warning",
     "error",
 )
+ISOLATION_LEVELS = ("serializable", "repeatable read", "read committed", "read uncommitted")
 TIMEOUTS = ("statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "idle_session_timeout")
 # The server tells the client the values of these, and every change.
 REPORTED = (
@@ -103,8 +104,6 @@ _SUMMER_TIME_ZONES = {
     "EET": "Europe/Athens",
     "WET": "Europe/Lisbon",
 }
-_UNITS = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000, "ms": 1, "us": 0.001}  # in milliseconds
-_DURATION = re.compile(r"\s*([0-9]{1,12}(?:\.[0-9]{0,12})?)\s*(us|ms|s|min|h|d)?\s*")
 _CUSTOM_NAME = re.compile(r"[^\W\d][\w$]*(\.[^\W\d][\w$]*)+")
 _HOURS_EAST = re.compile(r"[+-]?[0-9]{1,2}(\.[0-9]{1,6})?")
 _INTERVAL_EAST = re.compile(r"(?i)interval\s*'([+-]?)([0-9]{1,2})(?::([0-9]{2}))?(?::00)?'.*")
@@ -130,19 +129,11 @@ def _unsupported(name: str, value: str, hint: str) -> SqlError:
     return SqlError("0A000", f"{display_name(name)} = {value[:80]!r} is not supported", hint=hint)
 
 
-@lru_cache(64)
-def seconds_of(duration: str) -> float:
-    """Return the seconds of a checked timeout."""
-    match = _DURATION.fullmatch(duration)
-    assert match is not None, "the value was checked when it was set"
-    return float(match[1]) * _UNITS[match[2] or "ms"] / 1_000
-
-
 def _duration(name: str, value: str) -> str:
-    if not _DURATION.fullmatch(value) or (milliseconds := round(seconds_of(value) * 1_000)) > MILLISECONDS_MAX:
+    if not DURATION.fullmatch(value) or (milliseconds := round(seconds_of(value) * 1_000)) > MILLISECONDS_MAX:
         raise _invalid(name, value, "use milliseconds, or a number with one of the units us, ms, s, min, h and d")
-    unit = next(unit for unit, size in _UNITS.items() if milliseconds % size == 0)
-    return f"{milliseconds // _UNITS[unit]}{unit}" if milliseconds else "0"
+    unit = next(unit for unit, size in DURATION_UNITS.items() if milliseconds % size == 0)
+    return f"{milliseconds // DURATION_UNITS[unit]}{unit}" if milliseconds else "0"
 
 
 @lru_cache(64)
@@ -227,12 +218,17 @@ def require_settable(name: str) -> None:
         raise SqlError("42602", f'invalid configuration parameter name "{name[:NAME_CHARS_MAX]}"')
 
 
-def standard_value(name: str, value: str, user: str) -> str:
-    """Return the standard spelling of a value for a settable setting. Raises 22023 or 0A000."""
+def standard_value(name: str, value: str, user: str, has_levels: bool) -> str:
+    """Return the standard spelling of a value for a settable setting. Raises 22023 or 0A000.
+
+    Unless the session `has_levels`, every isolation level becomes `serializable`.
+    """
     if len(value) > VALUE_CHARS_MAX:
         raise SqlError("22023", f"the value of {name} is longer than {VALUE_CHARS_MAX} characters")
     if name in ("role", "session_authorization") and value != user and (name, value.lower()) != ("role", "none"):
         raise _unsupported(name, value, "connect as that user instead")
+    if has_levels and name in ("transaction_isolation", "default_transaction_isolation"):
+        return _choice(ISOLATION_LEVELS, name, value)
     if name in _CHECKS:
         return _CHECKS[name](name, value)
     return checked_value(name, value) if name in SETTINGS else value

@@ -16,7 +16,8 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.planner.columns import column_position
 from argosy.sql.planner.stored.defaults import default_sequence, nextval_text
-from argosy.sql.storage.catalog import Column, Schema, Sequence, Table, all_tables
+from argosy.sql.storage.catalog import Column, Schema, Sequence, Table
+from argosy.sql.storage.catalog_dependency import find_in_catalog
 from argosy.sql.storage.catalog_writes import (
     Rng,
     allocate_id,
@@ -25,7 +26,9 @@ from argosy.sql.storage.catalog_writes import (
     put_sequence,
     put_table,
 )
-from argosy.sql.storage.key_encoding import new_counter_id, sequence_counter_key, sequence_key
+from argosy.sql.storage.descriptor_encoding import decode_table
+from argosy.sql.storage.key_encoding import TABLES_PREFIX, new_counter_id, sequence_counter_key, sequence_key
+from argosy.txn.client.transaction import KvTransaction
 
 
 def create_sequence(statement: ast.CreateSequence, state: TransactionState, rng: Rng) -> Coro[None]:
@@ -124,7 +127,7 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
 def _set_owner(sequence: Sequence, owner: ast.Column | None, state: TransactionState, rng: Rng) -> Coro[Sequence]:
     """Make a column, or none, the owner with which the sequence is dropped."""
     transaction = state.transaction
-    for table in (yield from all_tables(transaction)) if sequence.owner_id else ():
+    for table in (yield from _tables_using(sequence.name, transaction)) if sequence.owner_id else ():
         for position, column in enumerate(table.columns):
             if column.sequence == sequence.name:
                 _require_detachable(table, column)
@@ -145,6 +148,19 @@ def _set_owner(sequence: Sequence, owner: ast.Column | None, state: TransactionS
     return replace(sequence, owner_id=new_owner.id)
 
 
+def _tables_using(name: str, transaction: KvTransaction) -> Coro[list[Table]]:
+    """Return the tables that have a column which owns the sequence or draws from it."""
+
+    def select(_: bytes, stored: bytes) -> Table | None:
+        table = decode_table(stored)
+        uses = (
+            each.sequence == name or (each.default_text and default_sequence(each) == name) for each in table.columns
+        )
+        return table if any(uses) else None
+
+    return find_in_catalog(transaction, TABLES_PREFIX, select)
+
+
 def _with_column(table: Table, position: int, **changes: Any) -> Table:
     columns = table.columns
     return replace(
@@ -162,7 +178,7 @@ def _replace_in_columns(
     name: str, new_name: str, state: TransactionState, rng: Rng, cascade: bool = True
 ) -> Coro[None]:
     """Make the columns that own or draw from a sequence use `new_name`, or nothing if that is empty. Raises 2BP01."""
-    for table in (yield from all_tables(state.transaction)):
+    for table in (yield from _tables_using(name, state.transaction)):
         changed = table
         for position, column in enumerate(table.columns):
             if column.sequence == name:

@@ -7,6 +7,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import Field
@@ -71,9 +72,12 @@ class SchemaContext:
         return new
 
     def will_read_all(self, table: Table) -> None:
-        """Note that the change reads all rows of `table`, so that a retry makes the table's writers wait."""
-        if not self.loading.is_unpublished(table.prefix):
-            self.loading.scanned_tables.add(table.name)
+        """Note that the change reads all rows of `table`. Raises StaleSnapshot if it must lock the table first."""
+        loading = self.loading
+        if not loading.is_unpublished(table.prefix) and table.prefix not in loading.scanned_tables:
+            loading.scanned_tables.add(table.prefix)
+            if loading.locks_tables:
+                raise StaleSnapshot(table)
 
     def for_each_batch(self, table: Table, fields: Sequence[Field], visit: Callable[[Rows], Coro[None]]) -> Coro[None]:
         """Pass `fields` of all rows to `visit`, one batch at a time."""

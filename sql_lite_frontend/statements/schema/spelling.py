@@ -18,7 +18,8 @@ from argosy.sql.statements.definition.foreign_keys import with_parent_spelling
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_names
 from argosy.sql.storage.catalog import Schema, Table
-from argosy.sql.storage.key_encoding import REFERENCES_PREFIX, prefix_end, references_prefix
+from argosy.sql.storage.catalog_dependency import find_in_catalog
+from argosy.sql.storage.key_encoding import REFERENCES_PREFIX, references_prefix
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -74,9 +75,11 @@ def _existing_relations(statement: Statement) -> list[ast.TableName]:
 def adopt_references(context: SchemaContext, parent: Table) -> Coro[None]:
     """Respell the foreign keys that have named a new table or its columns before it existed."""
     transaction, prefix = context.transaction, references_prefix(parent.name).lower()
-    for key, child_name in (yield from transaction.scan(REFERENCES_PREFIX, prefix_end(REFERENCES_PREFIX))):
-        if not key.lower().startswith(prefix):
-            continue
+
+    def select(key: bytes, child_name: bytes) -> bytes | None:
+        return child_name if key.lower().startswith(prefix) else None
+
+    for child_name in (yield from find_in_catalog(transaction, REFERENCES_PREFIX, select)):
         child = yield from context.table(ast.TableName(child_name.decode(), ""))
         keys = []
         for each in child.foreign_keys:

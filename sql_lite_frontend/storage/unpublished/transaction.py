@@ -8,9 +8,9 @@ from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
+from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import index_prefix_of
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
-from argosy.sql.storage.unpublished.fence import Fence
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
 from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
 from argosy.txn.client.database import KvDatabase
@@ -26,7 +26,7 @@ class LoadLimits(NamedTuple):
     inline_bytes: int = 512 << 10  # A buffer up to this size is committed together with the descriptors.
     inline_index_rows: int = 2_000  # An index of a table with up to this many rows is part of the commit too.
     # DELETE replaces the storage of a table that has more rows and index entries than this. Doing so is a schema
-    # change, which aborts concurrent writers of all tables, so smaller tables are emptied row by row.
+    # change, which makes all clients plan their statements again, so smaller tables are emptied row by row.
     delete_keys: int = 10_000
     online_index_rows: int = 200_000  # CREATE INDEX on a larger table tries unpublished storage first.
 
@@ -51,7 +51,8 @@ class LoadingTransaction:
     3. `_diverged` means that the cluster holds spills that a rollback to a savepoint has undone. Reads use the older
        snapshot, and the next spill reverts the cluster to it.
     4. `_broken` means that a spill did not finish. Some of its writes may still arrive, so nothing can be published.
-    5. `scanned_tables` names the published tables whose rows were all read, and `fence` makes their writers wait.
+    5. `scanned_tables` holds the prefixes of the published tables whose rows the present statement has read in full.
+       With `locks_tables`, it locks each of them first. `changed_tables` holds the descriptors that it has replaced.
     """
 
     def __init__(
@@ -60,8 +61,10 @@ class LoadingTransaction:
         """Wrap `inner`. When it ends, the prefixes that may still have a lease are appended to `ended_leases`."""
         self.database = database
         self.limits = limits
-        self.scanned_tables: set[str] = set()
-        self.fence = Fence(database)
+        self.scanned_tables: set[bytes] = set()
+        self.changed_tables: list[Table] = []
+        self.locks_tables = False
+        self.follows_scan = False  # whether an earlier attempt of the statement was aborted after it had read a table
         self._inner = inner
         self._ended_leases = ended_leases
         self._prefixes: tuple[bytes, ...] = ()
@@ -241,10 +244,9 @@ class LoadingTransaction:
     # -- Spilling and commit -----------------------------------------------------------------------------------------
 
     def checkpoint(self) -> Coro[None]:
-        """Spill the buffer if it is full, and keep the fence alive. Long work calls this between its batches."""
+        """Spill the buffer if it is full. Long work calls this between its batches."""
         if self._buffer.size >= self.limits.spill_bytes:
             yield from self._spill()
-        yield from self.fence.keep_alive()
 
     def _spill(self) -> Coro[None]:
         """Write the buffer to the cluster and start a new one. Raises Aborted or Unavailable."""
@@ -317,3 +319,9 @@ def as_loading(transaction: KvTransaction) -> LoadingTransaction | None:
     """Return `transaction` if it is a `LoadingTransaction`, or else None."""
     candidate: object = transaction
     return candidate if isinstance(candidate, LoadingTransaction) else None
+
+
+def published(transaction: KvTransaction) -> KvTransaction:
+    """Return the transaction that reads and writes published storage: the wrapped one, or else `transaction`."""
+    candidate: object = transaction
+    return candidate.inner if isinstance(candidate, LoadingTransaction) else transaction

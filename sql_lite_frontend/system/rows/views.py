@@ -7,10 +7,11 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.system.named_oid import named_oid
 from argosy.sql.base.system.relations import PUBLIC
+from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.lookup import to_alias
-from argosy.sql.system.objects import OWNER_OID
+from argosy.sql.system.objects import DATABASE_OID, OWNER_OID
 from argosy.sql.system.printing.definitions import index_definition, view_definition
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import sequence_type
@@ -82,6 +83,21 @@ def _databases(context: SystemContext) -> Iterator[Row]:
             oid=oid, datid=oid, datname=name, datdba=OWNER_OID, encoding=UTF8, datlocprovider="c", datallowconn=True,
             datconnlimit=-1, dattablespace=DEFAULT_TABLESPACE_OID, datcollate="C", datctype="C.UTF-8",
         )  # fmt: skip
+
+
+def _locks(context: SystemContext) -> Iterator[Row]:
+    oids = {table_prefix(each.source.storage_id): each.oid for each in context.objects.tables}
+    for each in context.locks():
+        mode = each.mode.title().replace(" ", "") + "Lock"
+        row: Row = dict(locktype=each.kind, pid=each.process_id or None, mode=mode, granted=each.is_granted)
+        if each.numbers:
+            halves = divmod(each.numbers[0], 1 << 32) if len(each.numbers) == 1 else each.numbers[:2]
+            classid, objid = (half % (1 << 32) for half in halves)
+            database = DATABASE_OID + each.database_id
+            yield dict(row, database=database, classid=classid, objid=objid, objsubid=len(each.numbers))
+        else:  # The tables of other databases are unknown here.
+            relation = oids.get(each.storage)
+            yield dict(row, database=relation and context.database_oid, relation=relation)
 
 
 def _authorizations(context: SystemContext) -> Iterator[Row]:
@@ -158,6 +174,7 @@ ROW_SOURCES = (
     RowSource("pg_statio_user_tables pg_statio_all_tables", _table_reads),
     RowSource("pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes", _index_statistics),
     RowSource("pg_database pg_stat_database", _databases, Lifetime.STATEMENT),
+    RowSource("pg_locks", _locks, Lifetime.STATEMENT),
     RowSource("pg_authid", _authorizations, Lifetime.STATEMENT),
     RowSource("pg_roles", _roles, Lifetime.STATEMENT),
     RowSource("pg_shadow", _logins, Lifetime.STATEMENT),

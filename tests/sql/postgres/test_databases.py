@@ -17,7 +17,7 @@ def connect(pg):
     """Yield a function that connects to a database by name. All created databases are dropped afterwards."""
 
     def open_client(name):
-        engine = PostgresEngine(pg.engine.database.router, pg.wait(resolve_database(pg.engine.database, name)))
+        engine = PostgresEngine(pg.engine.database.router, pg.wait(resolve_database(pg.engine.database, name)) or 0)
         client = PostgresClient(engine, pg.wait)
         client.session = PostgresSession(engine, "argosy", name, 1, {})
         return client
@@ -60,11 +60,13 @@ def test_a_name_that_was_never_created_means_the_default_database(pg, connect):
     assert connect("alias")("TABLE items") == []
 
 
-def test_a_schema_change_aborts_only_the_writers_of_its_database(pg, shop, connect):
+def test_a_schema_change_aborts_only_the_writers_of_its_table_in_its_database(pg, shop, connect):
     shop("BEGIN; INSERT INTO items (name) VALUES ('pear')")
     pg(ITEMS)
     shop("COMMIT; BEGIN; INSERT INTO items (name) VALUES ('plum')")
     connect("shop")("CREATE TABLE other (id integer)")
+    shop("COMMIT; BEGIN; INSERT INTO items (name) VALUES ('lime')")
+    connect("shop")("ALTER TABLE items ADD COLUMN price integer")
     assert "changed the schema" in shop.error("COMMIT").fields["detail"]
 
 

@@ -324,7 +324,7 @@ def test_point_read_is_prefetched_with_the_catalog_version(table, monkeypatch, t
     table(text, (2,))
     table(text, (-1,))
     table("COMMIT")
-    assert counts == [2, 2, 2]
+    assert counts == [2, 2, 1]  # A transaction reads the catalog version once.
 
 
 def test_point_read_works_in_another_range_than_the_catalog(table, monkeypatch):

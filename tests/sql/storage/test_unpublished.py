@@ -5,11 +5,12 @@ from random import Random
 
 import pytest
 
+from argosy.node.base.codec import encode_plain
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, VERSION_BYTES, VERSION_KEY, prefix_end
 from argosy.sql.storage.unpublished import fence
 from argosy.sql.storage.unpublished.leases import end_leases, revoke_leases
-from argosy.sql.storage.unpublished.transaction import LoadLimits
+from argosy.sql.storage.unpublished.transaction import LoadingTransaction, LoadLimits
 from argosy.testing.checkers.sql_indexes import find_keyspace_error
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX, DroppedTableCleaner
 from tests.sql.support.sync_session import expect_error
@@ -134,28 +135,25 @@ def test_abandoned_index_build_leaves_nothing_for_the_next_one(run):
     assert run.verify_indexes("t")["i"] == ROWS
 
 
-def test_retried_change_makes_writers_wait(run, monkeypatch):
+def test_retried_change_locks_the_table(run, monkeypatch):
     load(run)
     run("COMMIT")
-    writer, versions = run.new_session(), []
-    keep_alive = fence.Fence.keep_alive
+    writer, locked = run.new_session(), []
 
     def write_during_the_scan(self):
-        versions.append((yield from run.engine.database.get(VERSION_KEY)))
-        if len(versions) == 1:
+        locked.append(self.inner.has_locks)
+        if len(locked) == 1:
             yield from writer.session.execute("INSERT INTO t VALUES (-1, 1)")
-        yield from keep_alive(self)
 
-    monkeypatch.setattr(fence.Fence, "keep_alive", write_during_the_scan)
+    monkeypatch.setattr(LoadingTransaction, "checkpoint", write_during_the_scan)
     run("ALTER TABLE t ADD CHECK (k < 1000)")
-    assert [len(each) > VERSION_BYTES for each in versions] == [False, True]
-    assert len(run.wait(run.engine.database.get(VERSION_KEY))) == VERSION_BYTES
+    assert locked == [False, True] and not run.session.session_state.locker.attempts
 
 
-def test_writer_lifts_the_fence_of_a_dead_session(run, monkeypatch):
+def test_writer_lifts_the_fence_of_an_older_release_s_dead_session(run, monkeypatch):
     monkeypatch.setattr(fence, "SILENCE_SECONDS_MAX", 0.0)
     run(CREATE)
-    run.wait(fence.Fence(run.engine.database).raise_on(["t"]))
+    run.wait(run.engine.database.put(VERSION_KEY, bytes(VERSION_BYTES) + encode_plain(("t",))))
     assert run("INSERT INTO t VALUES (1, 1)") == 1
     assert len(run.wait(run.engine.database.get(VERSION_KEY))) == VERSION_BYTES
 
@@ -168,13 +166,13 @@ def test_large_index_is_built_online_only_after_a_conflict(run, monkeypatch, dis
     writer, attempts = run.new_session(), []
 
     def write_during_the_scan(self):
-        attempts.append(self.version)
+        attempts.append(self.inner.has_locks)
         if disturbed:
             yield from writer.session.execute("INSERT INTO t VALUES (-1, 1)")
 
-    monkeypatch.setattr(fence.Fence, "keep_alive", write_during_the_scan)
+    monkeypatch.setattr(LoadingTransaction, "checkpoint", write_during_the_scan)
     run("CREATE INDEX i ON t (a, k)")
-    assert attempts == [None]
+    assert attempts == [False]
     assert run.verify_indexes("t")["i"] == ROWS + disturbed
 
 

@@ -11,6 +11,8 @@ from argosy.node.protocol.messages import TransferLeader
 from argosy.txn.client.locks import held
 from argosy.txn.contention.lock_messages import LOCK_SECONDS, LockKeys
 
+pytestmark = pytest.mark.usefixtures("calm_network")
+
 
 def simulated(test):
     @wraps(test)
@@ -57,6 +59,7 @@ async def test_lockers_wait_for_each_other_and_never_abort(cluster, db):
 
 @simulated
 async def test_locks_outlast_splits_and_transfers_of_the_leadership(cluster, db):
+    started = cluster.now
     async with trio.open_nursery() as nursery:
         for _ in range(8):
             nursery.start_soon(increment, cluster, "n", 1.0)
@@ -64,7 +67,7 @@ async def test_locks_outlast_splits_and_transfers_of_the_leadership(cluster, db)
             await cluster.split(key)
             await move_leader(cluster, "n")
             await cluster.run_for(1.3)
-    assert await db.get("n") == b"8"
+    assert await db.get("n") == b"8" and cluster.now - started < 10
 
 
 @simulated

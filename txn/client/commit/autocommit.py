@@ -145,7 +145,9 @@ class AutocommitWriter:
                 case None | DiskFull():
                     raise write_error(result, contended, message.key)
                 case Locked(intent) if is_last_chance(intent, deadline - router.now()):
-                    raise write_error(result, True, message.key)
+                    if result.ambiguous and (reply := (yield from self._roll_back(message, timeout))):
+                        return reply
+                    raise write_error(SendResult(), True, message.key)
                 case _:
                     # Locked and TimestampPushed changed nothing, so resend the same message (rule F1).
                     contended = True

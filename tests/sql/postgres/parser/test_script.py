@@ -74,7 +74,11 @@ def test_unsupported_syntax_is_refused_by_name(text, feature):
 @pytest.mark.parametrize(
     ("text", "statement", "tag"),
     [
-        ("BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY", ast.TransactionStmt("begin", True), "BEGIN"),
+        (
+            "BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY",
+            ast.TransactionStmt("begin", True, False, "read committed"),
+            "BEGIN",
+        ),
         ("START TRANSACTION READ WRITE", ast.TransactionStmt("begin", False), "START TRANSACTION"),
         ("END AND CHAIN", ast.TransactionStmt("commit", chain=True), "COMMIT"),
         ('ROLLBACK TO "A"', ast.RollbackTo("A"), "ROLLBACK"),
@@ -87,7 +91,7 @@ def test_unsupported_syntax_is_refused_by_name(text, feature):
         ("MOVE LAST c", pg.Fetch("c", "absolute", -1, True), "MOVE"),
         ("DEALLOCATE ALL", pg.Deallocate(""), "DEALLOCATE ALL"),
         ("DISCARD PLANS", pg.Discard("plans"), "DISCARD PLANS"),
-        ("VACUUM ANALYZE", pg.NoEffect(in_transaction=False), "VACUUM"),
+        ("VACUUM ANALYZE", pg.NoEffect(refuses_blocks=True), "VACUUM"),
     ],
 )
 def test_session_statements(text, statement, tag):

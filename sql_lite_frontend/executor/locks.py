@@ -1,0 +1,108 @@
+"""The locks of rows and tables, and the snapshots on which a statement uses them (docs/internals/locks.md)."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.key_encoding import table_lock_key
+from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.txn.client.locks.held import Acquired, locks_of
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention import modes
+
+ROW_MODES: Final = {
+    "key share": modes.KEY_SHARE,
+    "share": modes.SHARE,
+    "no key update": modes.NO_KEY_UPDATE,
+    "update": modes.UPDATE,
+}
+# A snapshot makes ACCESS SHARE needless, and no lock holds up a plain read.
+TABLE_MODES: Final = {
+    "access share": 0,
+    "row share": modes.PREFIX_ROW_SHARE,
+    "row exclusive": modes.PREFIX_ROW_EXCLUSIVE,
+    "share update exclusive": modes.PREFIX_SHARE_UPDATE_EXCLUSIVE,
+    "share": modes.PREFIX_SHARE,
+    "share row exclusive": modes.PREFIX_SHARE_ROW_EXCLUSIVE,
+    "exclusive": modes.PREFIX_EXCLUSIVE,
+    "access exclusive": modes.PREFIX_EXCLUSIVE,
+}
+
+
+class StaleSnapshot(Exception):
+    """The signal that a statement must start again on a newer snapshot, after it has locked `table` if that is set."""
+
+    def __init__(self, table: Table | None = None) -> None:
+        self.table = table
+
+
+def locks_writes(transaction: KvTransaction, table: Table) -> bool:
+    """Return whether a write of `table` locks what it changes. No other transaction can see unpublished storage."""
+    return published(transaction).state.is_read_committed and is_lockable(transaction, table)
+
+
+def is_lockable(transaction: KvTransaction, table: Table) -> bool:
+    """Return whether the transaction takes locks, and the table's storage is published."""
+    loading = as_loading(transaction)
+    return published(transaction).state.locker is not None and not (loading and loading.is_unpublished(table.prefix))
+
+
+def lock_keys(
+    transaction: KvTransaction, table: Table, keys: Iterable[bytes], mode: int, wait: bool = True
+) -> Coro[Acquired]:
+    """Lock rows or index entries of a table. The result has range keys. Raises like `HeldLocks.acquire`."""
+    inner = published(transaction)
+    return locks_of(inner).acquire(map(inner.range_key, keys), mode, inner.range_key(table.prefix), wait)
+
+
+def lock_current(
+    transaction: KvTransaction, table: Table, keys: Iterable[bytes], mode: int, wait: bool = True
+) -> Coro[Acquired]:
+    """Lock keys whose values the statement has read. Raises StaleSnapshot if they may have changed since."""
+    acquired = yield from lock_keys(transaction, table, keys, mode, wait)
+    if acquired.is_stale:
+        raise StaleSnapshot
+    return acquired
+
+
+def lock_storage(transaction: KvTransaction, table: Table, mode: int, wait: bool = True) -> Coro[Acquired]:
+    """Lock all rows of a table, including those that do not exist yet."""
+    inner = published(transaction)
+    return locks_of(inner).acquire_prefix(inner.range_key(table.prefix), mode, wait)
+
+
+def lock_table(transaction: KvTransaction, table: Table, mode: int, wait: bool, may_write: bool = True) -> Coro[None]:
+    """Lock a table for its user. Raises StaleSnapshot if the lock is new, because the snapshot must follow it.
+
+    A mode that conflicts with itself also locks one key, whose mark keeps two holders from both committing.
+    """
+    is_new = bool((yield from lock_storage(transaction, table, mode, wait)).keys)
+    if may_write and modes.conflicts(mode) & mode:
+        yield from lock_current(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)
+    if is_new:
+        raise StaleSnapshot
+
+
+@contextmanager
+def reading_at(transaction: KvTransaction, ts: int) -> Iterator[None]:
+    """Read at another snapshot inside the context. No descriptor may be read there, because it would be cached."""
+    state = published(transaction).state
+    before = state.start_ts
+    if ts != before:
+        state.move_snapshot(ts)
+    try:
+        yield
+    finally:
+        if ts != before:
+            state.move_snapshot(before)
+
+
+@contextmanager
+def reading_after_locks(transaction: KvTransaction) -> Iterator[None]:
+    """Let the check of a constraint see what the earlier holders of the transaction's locks have committed."""
+    state = published(transaction).state
+    is_behind = state.is_read_committed and state.locks is not None and state.locks.latest_ts > state.start_ts
+    with reading_at(transaction, state.locks.latest_ts if state.locks is not None and is_behind else state.start_ts):
+        yield

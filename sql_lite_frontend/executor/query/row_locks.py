@@ -1,0 +1,109 @@
+"""FOR UPDATE and its variants."""
+
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.executor import locks
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.planner import plan
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.index_entries import Row, tuple_getter
+from argosy.sql.storage.key_encoding import encode_tuple
+from argosy.sql.storage.unpublished.transaction import published
+from argosy.txn.client.locks.held import locks_of
+from argosy.txn.contention.modes import EXCLUSIVE_MODES, PREFIX_EXCLUSIVE, PREFIX_SHARE
+
+ROW_LOCKS_MAX = 25_000  # A query that would bring its transaction above so many locks takes one on the table instead.
+SPARE_CANDIDATES: Final = 64  # SKIP LOCKED offers this many more rows in one request than it needs.
+
+
+class _Target(NamedTuple):
+    table: Table
+    key_values: Callable[[Row], Row]
+    mode: int
+    policy: str
+
+    def key(self, row: Row) -> bytes | None:
+        """Return the key of the table's row, or None if an outer join has found none."""
+        values = self.key_values(row)
+        return None if values[0] is None else self.table.prefix + encode_tuple(values)
+
+
+class LockRows:
+    """An operator that locks the rows that it passes on. It stops after `wanted` rows, unless that is None."""
+
+    def __init__(self, execution: ExecutionContext, source: Operator, targets: list[_Target], wanted: int | None):
+        self._transaction, self._source, self._wanted = execution.transaction, source, wanted
+        self._targets = [each for each in targets if locks.is_lockable(execution.transaction, each.table)]
+        self._skips = any(each.policy == "skip" for each in self._targets)
+        self._rest = Rows()
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the next locked rows. Raises StaleSnapshot if one has changed since the statement's snapshot."""
+        rows = None if self._wanted == 0 else self._rest or (yield from self._source.next())
+        if rows is None:
+            self.exhausted = True
+            return None
+        count = len(rows) if self._wanted is None else self._wanted
+        if self._skips and len(self._targets) == 1:
+            rows, self._rest = rows[: count + SPARE_CANDIDATES], rows[count + SPARE_CANDIDATES :]
+            rows = (yield from self._lock_free(self._targets[0], rows, count))[:count]
+        else:
+            count = 1 if self._skips else count
+            rows, self._rest = rows[:count], rows[count:]
+            rows = yield from self._lock_all(rows)
+        if self._wanted is not None:
+            self._wanted -= len(rows)
+        self.exhausted = self._wanted == 0 or (self._source.exhausted and not self._rest)
+        return rows
+
+    def _lock_all(self, rows: Rows) -> Coro[Rows]:
+        """Lock the rows of all tables. With SKIP LOCKED there is one row, which is dropped unless all are free."""
+        transaction = self._transaction
+        if not rows or not self._targets:
+            return rows
+        held = locks_of(published(transaction))
+        position = held.position
+        for target in self._targets:
+            keys, wait = [key for row in rows if (key := target.key(row)) is not None], target.policy == "wait"
+            if target.policy == "skip":
+                if not (yield from self._lock_free(target, rows, 1)):
+                    held.restore(position)
+                    return []
+            elif len(held.wanted) + len(keys) > ROW_LOCKS_MAX:
+                mode = PREFIX_EXCLUSIVE if target.mode & EXCLUSIVE_MODES else PREFIX_SHARE
+                yield from locks.lock_table(transaction, target.table, mode, wait)
+            else:
+                yield from locks.lock_current(transaction, target.table, keys, target.mode, wait)
+        return rows
+
+    def _lock_free(self, target: _Target, rows: Rows, limit: int) -> Coro[Rows]:
+        """Lock the first `limit` rows of the table that are free, and return the rows that need no other."""
+        inner = published(self._transaction)
+        keys = [key and inner.range_key(key) for key in map(target.key, rows)]
+        scope = inner.range_key(target.table.prefix)
+        acquired = yield from locks_of(inner).acquire_free(filter(None, keys), target.mode, scope, limit)
+        if acquired.is_stale:
+            raise locks.StaleSnapshot
+        locked = {None, *acquired.keys}
+        return [row for row, key in zip(rows, keys, strict=True) if key in locked]
+
+
+def build_lock(node: plan.Lock, source: OperatorFactory) -> OperatorFactory:
+    """Return the operator factory for a Lock node."""
+    fields = node.source.fields
+    targets = [
+        _Target(each.table, tuple_getter(list(map(fields.index, each.key))), locks.ROW_MODES[each.mode], each.policy)
+        for each in node.targets
+    ]
+    limit, offset = compile_row_count(node.limit, "LIMIT"), compile_row_count(node.offset, "OFFSET")
+
+    def create(execution: ExecutionContext) -> Operator:
+        count = limit(execution.params)
+        wanted = None if count is None else count + (offset(execution.params) or 0)
+        return LockRows(execution, source(execution), targets, wanted)
+
+    return create

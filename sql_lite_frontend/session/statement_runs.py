@@ -1,0 +1,52 @@
+"""The snapshots and locks around one statement, which starts again if it locks a row that has changed."""
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.executor.locks import StaleSnapshot, lock_storage
+from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.storage.unpublished.transaction import published
+from argosy.txn.client.revalidation import next_snapshot
+from argosy.txn.contention.modes import PREFIX_EXCLUSIVE
+
+T = TypeVar("T")
+
+
+def run_statement(body: Callable[[TransactionState], Coro[T]], state: TransactionState) -> Coro[T]:
+    """Run `body` until its snapshot is as new as its locks. A body that raises must have changed nothing.
+
+    The locks of an earlier run stay held meanwhile, so each run needs fewer. The caller releases those that are left
+    unwanted.
+    """
+    transaction = published(state.transaction)
+    attempt = transaction.state
+    state.start_statement()
+    first_position = position = 0 if attempt.locks is None else attempt.locks.position
+    while True:
+        if attempt.is_read_committed:
+            next_snapshot(transaction)
+        key_count, spans, span_count = len(attempt.reads), attempt.spans, len(attempt.spans)
+        try:
+            result = yield from body(state)
+        except StaleSnapshot as stale:
+            table = stale.table
+        except BaseException:
+            if attempt.locks is not None:
+                attempt.locks.restore(first_position)
+            raise
+        else:
+            if attempt.is_read_committed and state.kept_reads:
+                next_snapshot(transaction, state.kept_reads)
+            return result
+        if attempt.locks is not None:
+            attempt.locks.restore(position)
+        while len(attempt.reads) > key_count:  # No one has seen what this run has read.
+            attempt.reads.popitem()
+        attempt.spans = spans[:span_count]
+        if table is not None:
+            yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)
+            assert attempt.locks is not None, "the transaction has just asked for a lock"
+            attempt.locks.is_firm, position = True, attempt.locks.position
+        if not attempt.is_read_committed:
+            yield from transaction.refresh()

@@ -1,0 +1,41 @@
+"""The stored settings that a PostgreSQL connection reads when it logs in."""
+
+from typing import NamedTuple
+
+from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.errors import SqlError
+from argosy.sql.storage.databases import catalog_prefix
+from argosy.sql.storage.key_encoding import DATABASE_SETTINGS_KEY, POSTGRES_DEFAULTS_KEY
+from argosy.txn.client.transaction import KvTransaction
+
+DATABASE_SETTINGS_MAX = 50
+
+
+class LoginSettings(NamedTuple):
+    """Whether the cluster has `--postgres-defaults`, and the names and values of ALTER DATABASE ... SET."""
+
+    postgres_defaults: bool
+    database_settings: tuple[tuple[str, str], ...] = ()
+
+
+RELEASED_BEHAVIOR = LoginSettings(False)
+
+
+def read_login_settings(transaction: KvTransaction) -> Coro[LoginSettings]:
+    """Return the settings for the database of the transaction's keyspace."""
+    switch, settings = yield from transaction.get_many((POSTGRES_DEFAULTS_KEY, DATABASE_SETTINGS_KEY))
+    return LoginSettings(switch is not None, () if settings is None else tuple(map(tuple, decode_plain(settings))))
+
+
+def change_database_setting(transaction: KvTransaction, database_id: int, name: str, value: str | None) -> Coro[None]:
+    """Set one of a database's settings. None resets it, or all of them if `name` is empty. Raises 54000."""
+    view = transaction.in_keyspace(SQL_SPACE)
+    key = (catalog_prefix(database_id) if database_id else b"") + DATABASE_SETTINGS_KEY
+    stored = yield from view.get(key)
+    settings = [each for each in (() if stored is None else decode_plain(stored)) if name and each[0] != name]
+    settings += [] if value is None else [(name, value)]
+    if len(settings) > DATABASE_SETTINGS_MAX:
+        raise SqlError("54000", f"a database can have at most {DATABASE_SETTINGS_MAX} settings")
+    view.write_many({key: encode_plain(tuple(settings)) if settings else None})

@@ -1,0 +1,133 @@
+"""Row locks, table locks and READ COMMITTED. `make test-postgres` runs read_committed.txt on PostgreSQL too."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from argosy.sql.executor.query import row_locks
+from argosy.testing.controls import ReadyCluster
+from argosy.testing.runner import simulation
+from argosy.testing.sim.network import LAN
+from argosy.txn.contention.lock_messages import LockKeys
+from tests.sql.support.interleavings import SETUP, SimulatedConnections, read_scripts, run_script
+
+FOLDER = Path(__file__).parent
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0))
+        return ReadyCluster(1, 1)
+
+
+@pytest.fixture
+def connect(cluster):
+    made = []
+
+    def connect(postgres_defaults=True):
+        made.append(SimulatedConnections(cluster, postgres_defaults))
+        assert made[-1].send("setup", SETUP, 10.0) == "INSERT 0 2"
+        return made[-1]
+
+    yield connect
+    for each in made:
+        each.close()
+    assert not lock_table(cluster).queues, "a lock outlasts its connection"
+
+
+def lock_table(cluster):
+    return cluster.cluster.nodes[0].store.hooks.services[LockKeys].service.table
+
+
+def lose_all_locks(cluster):
+    for owner in list(lock_table(cluster).owners.values()):
+        lock_table(cluster).remove(owner, 0.0)
+
+
+@pytest.mark.parametrize("script", read_scripts(FOLDER / "read_committed.txt"), ids=lambda each: each.split("\n")[0])
+def test_read_committed(connect, script):
+    run_script(connect(), script)
+
+
+@pytest.mark.parametrize("script", read_scripts(FOLDER / "serializable.txt"), ids=lambda each: each.split("\n")[0])
+def test_serializable_without_postgres_defaults(connect, script):
+    run_script(connect(postgres_defaults=False), script)
+
+
+def test_without_postgres_defaults_a_wait_ends_after_two_seconds_and_the_commit_decides(connect, cluster):
+    both = connect(postgres_defaults=False)
+    for name in "ab":
+        started = cluster.world.now
+        assert both.send(name, "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT v FROM t FOR UPDATE", 3.0) == "10;20"
+    assert cluster.world.now - started > 1.9 and both.send("a", "SHOW transaction_isolation") == "serializable"
+    assert (both.send("b", "COMMIT", 3.0), both.send("a", "COMMIT")) == ("COMMIT", "40001")
+    assert "--postgres-defaults" in both.errors["a"].hint
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("UPDATE t SET v = v + 1 WHERE id = 1",) * 2,
+        ("SELECT v FROM t WHERE id = 1 FOR UPDATE",) * 2,
+        ("LOCK TABLE t",) * 2,
+        ("LOCK TABLE t IN SHARE MODE; SELECT count(*) FROM t", "INSERT INTO t VALUES (3, 0)"),
+        ("SELECT v FROM t WHERE id = 1 FOR SHARE", "UPDATE t SET v = 0"),
+        ("INSERT INTO t VALUES (3, 0, 'x')", "INSERT INTO t VALUES (4, 0, 'x')"),
+        ("INSERT INTO child VALUES (1, 1)", "DELETE FROM t WHERE id = 1"),
+        ("DELETE FROM t WHERE id = 1", "INSERT INTO child VALUES (1, 1)"),
+        ("INSERT INTO ranks VALUES (1, 1)", "INSERT INTO ranks VALUES (2, 1)"),
+        ("UPDATE t SET v = 0", "ALTER TABLE t ADD CHECK (v > 0)"),
+    ],
+)
+def test_transaction_that_has_lost_its_lock_to_another_cannot_commit(connect, cluster, first, second):
+    both = connect()
+    both.send("a", "CREATE TABLE ranks (id int PRIMARY KEY, rank int UNIQUE DEFERRABLE)")
+    both.send("a", f"BEGIN; {first}")
+    lose_all_locks(cluster)
+    assert both.send("b", f"BEGIN; {second}; COMMIT") == "COMMIT"
+    assert both.send("a", "COMMIT") == "40001"
+
+
+def test_serializable_commit_waits_for_a_lock_and_then_validates(connect):
+    run_script(
+        connect(),
+        """-
+a: BEGIN; SELECT v FROM t WHERE id = 1 FOR SHARE
+b: BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET v = 11 WHERE id = 1
+b: COMMIT => waits
+b: => waits
+a: COMMIT => COMMIT
+b: => COMMIT""",
+    )
+
+
+def test_errors_name_the_row(connect):
+    both = connect()
+    both.send("a", "BEGIN; UPDATE t SET name = 'x' WHERE id = 1")
+    both.send("b", "BEGIN; UPDATE t SET v = 0 WHERE id = 2")
+    assert both.send("c", "SET lock_timeout = 1; INSERT INTO t VALUES (3, 0, 'x')") == "55P03"
+    assert "row (name) = ('x') of table t" in both.errors["c"].message
+    both.send("a", "DELETE FROM t WHERE id = 2")
+    both.send("b", "DELETE FROM t WHERE id = 1", 5.0)
+    assert both.errors["a"].fields["detail"] == (
+        "The transaction was waiting for row (id) = (2) of table t. Process 2 waits for process 3. "
+        "Process 3 waits for process 2."
+    )
+
+
+def test_query_with_too_many_rows_locks_its_table(connect, cluster, monkeypatch):
+    monkeypatch.setattr(row_locks, "ROW_LOCKS_MAX", 1)
+    both = connect()
+    assert both.send("a", "BEGIN; SELECT id FROM t FOR SHARE") == "1;2"
+    assert len(lock_table(cluster).queues) == 1 and both.send("b", "INSERT INTO t VALUES (3, 0)") == "waits"
+    both.send("a", "COMMIT")
+    assert both.outcome("b") == "INSERT 0 1"
+
+
+def test_sequences_honor_their_cache_across_gateways(connect):
+    both = connect()
+    both.send("a", "CREATE SEQUENCE one; CREATE SEQUENCE five CACHE 5")
+    assert [both.send("ab"[n % 2], "SELECT nextval('one')") for n in range(60)] == [str(n + 1) for n in range(60)]
+    assert [both.send(name, "SELECT nextval('five')") for name in "abab"] == ["1", "6", "2", "7"]

@@ -28,6 +28,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "turns": 3,
     "sql-schema": 1,
     "sql-locks": 1,
+    "sql-rows": 1,
 }
 SEEDS_PER_TEST = 5
 # The soak also runs the other workloads without leases.

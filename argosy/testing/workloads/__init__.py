@@ -19,6 +19,7 @@ has their base class, and `WORKLOADS` maps their names to them:
     sql         sql/                transfers between SQL rows, while indexes are built and dropped
     sql-keys    sql/                foreign keys and generated keys; no orphan, and no value is generated twice
     sql-locks   sql/                advisory locks whose leases end; one holder at a time, and its writes are fenced
+    sql-rows    sql/                row locks at both isolation levels; no update is lost, and constraints hold
     sql-schema  sql/                ALTER TABLE, TRUNCATE and loads under writes; constraints hold, no row is lost
     ttl         ttl_leases.py       leases and attached keys; none expires early, and its keys go with it atomically
     turns       counters.py         `counters` with long queues on few keys, and clients that stall or give up
@@ -74,6 +75,12 @@ def _create_sql_locks_workload(rng: Random, clock: Callable[[], float]) -> Workl
     return AdvisoryLockWorkload(rng, clock)
 
 
+def _create_sql_rows_workload(rng: Random, clock: Callable[[], float]) -> Workload:
+    from argosy.testing.workloads.sql.row_locks import RowLockWorkload
+
+    return RowLockWorkload(rng, clock)
+
+
 def _create_sql_schema_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
 
@@ -107,4 +114,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "backups": BackupWorkload,
     "etcd": _create_etcd_workload,
     "sql-locks": _create_sql_locks_workload,
+    "sql-rows": _create_sql_rows_workload,
 }

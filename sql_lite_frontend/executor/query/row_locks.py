@@ -4,12 +4,13 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Row
 from argosy.sql.executor import locks
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
-from argosy.sql.storage.index_entries import Row, tuple_getter
+from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.locks.held import locks_of

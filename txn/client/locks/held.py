@@ -60,7 +60,7 @@ class HeldLocks:
         self.is_committing = False
         self.is_firm = locker.is_firm  # whether the locks keep other writers out
         self._locker, self._state, self._router = locker, state, locker.database.router
-        self._id = locker.owner_id(locker.next_number())
+        self.owner_id = locker.owner_id(locker.next_number())
         self._undo_log: list[tuple[bytes, int]] = []
         self._held: dict[bytes, int] = {}
         self._prefixes: dict[bytes, None] = {}  # the keys of `_held` that stand for a prefix
@@ -137,7 +137,7 @@ class HeldLocks:
     def _message(self, at: bytes, keys: tuple[bytes, ...], modes: int, scope: bytes, limit: int) -> LockKeys:
         state, inside, rank = self._state, self._scopes.get(scope, 0), self._router.latest_ts
         return LockKeys(
-            self._id, state.priority, at, keys, modes, inside, self.is_firm, limit, 0.0, rank, state.start_ts
+            self.owner_id, state.priority, at, keys, modes, inside, self.is_firm, limit, 0.0, rank, state.start_ts
         )
 
     def _send(self, message: LockKeys, wait: bool) -> Coro[KeysLocked | None]:
@@ -228,7 +228,7 @@ class HeldLocks:
                 self._locker.attempts.remove(self)
                 held, self._unwanted = list(self._held), {}
                 self._held.clear()
-                yield from requests.unlock(self._router, self._id, held, self._prefixes, None)
+                yield from requests.unlock(self._router, self.owner_id, held, self._prefixes, None)
             return
         by_kept_modes: dict[int, list[bytes]] = {}
         for key in self._unwanted:
@@ -239,7 +239,7 @@ class HeldLocks:
         if by_kept_modes:
             self._scopes = {scope: self._modes_under(scope) for scope in self._scopes}
         for kept, keys in by_kept_modes.items():
-            yield from requests.unlock(self._router, self._id, keys, self._prefixes, kept)
+            yield from requests.unlock(self._router, self.owner_id, keys, self._prefixes, kept)
 
     def _modes_under(self, scope: bytes) -> int:
         found = 0

@@ -3,5 +3,7 @@
 - `transfers`: transfers between rows, while indexes are built and dropped.
 - `keys`: foreign keys and generated keys.
 - `schema`: schema changes and loads under concurrent writes.
-- `advisory`: PostgreSQL's advisory locks. It also needs the `postgres` extra.
+- `advisory`: PostgreSQL's advisory locks.
+- `row_locks`: locks of rows and tables, and READ COMMITTED.
+- `connections`: the PostgreSQL sessions of the last two, which also need the `postgres` extra.
 """

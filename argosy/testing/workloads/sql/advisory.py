@@ -9,23 +9,19 @@ from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.base.keys import COORDINATION_SPACE, SQL_SPACE
-from argosy.sql.base.errors import SqlError
-from argosy.sql.expression.compiler import Rows
-from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
-from argosy.sql.session.sources import simulated_sources
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers.advisory_locks import Tenure, check_tenures
 from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.recipes.base import RecipeWorkload
+from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import RECORDS_END, RECORDS_START, record_id
-from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
+from argosy.txn.protocol.errors import Aborted
 from argosy.txn.recipes.names import LOCK, kind_prefix
 
-EXPECTED_SQLSTATES = ("08006", "40001", "40003", "53100", "55P03")
 SETTINGS = {"lock_timeout": "1s"}
 REVOKE_PROBABILITY = 0.15
 PAUSE_SECONDS = (0.0, 0.0, 0.02, 0.4)  # between two statements of a holder
@@ -41,7 +37,7 @@ class AdvisoryLockWorkload(RecipeWorkload):
         super().__init__(rng, clock)
         prefix = index_prefix(FIRST_TABLE_ID, PRIMARY_INDEX_ID)
         self.keys = [prefix + encode_tuple((key,)) for key in (0, 16, 64, 256)]
-        self._engines: dict[KvDatabase, PostgresEngine] = {}
+        self._gateways = Gateways()
         self._tenures: list[Tenure] = []
         self._is_committed: dict[int, bool] = {}  # by row id, where the outcome is known
         self._rows: set[int] = set()
@@ -49,7 +45,7 @@ class AdvisoryLockWorkload(RecipeWorkload):
     def prepare(self, database: KvDatabase) -> Coro[None]:
         """Create the table."""
         create = "CREATE TABLE IF NOT EXISTS log (id integer PRIMARY KEY)"
-        yield from self.retry_until_ok(lambda: _query(self._connect(database), create))
+        yield from self.retry_until_ok(lambda: query(self._connect(database), create))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Revoke a lease, or work under the lock in a new session."""
@@ -61,10 +57,7 @@ class AdvisoryLockWorkload(RecipeWorkload):
         yield Spawn(session.close())
 
     def _connect(self, database: KvDatabase) -> PostgresSession:
-        if database not in self._engines:
-            engine = self._engines[database] = PostgresEngine(database.router)
-            engine.sources, engine.database = simulated_sources(database.router), database.with_keyspace(SQL_SPACE)
-        return PostgresSession(self._engines[database], "argosy", "argosy", 1, SETTINGS)
+        return self._gateways.connect(database, SETTINGS)
 
     def _revoke_a_lease(self, database: KvDatabase) -> Coro[None]:
         if records := (yield from database.with_keyspace(COORDINATION_SPACE).scan(RECORDS_START, RECORDS_END)):
@@ -77,7 +70,7 @@ class AdvisoryLockWorkload(RecipeWorkload):
 
     def _lock_transaction(self, session: PostgresSession) -> Coro[None]:
         has_old_snapshot = self.rng.random() < 0.6
-        yield from _query(session, "BEGIN; SELECT id FROM log WHERE id = 0" if has_old_snapshot else "BEGIN")
+        yield from query(session, "BEGIN; SELECT id FROM log WHERE id = 0" if has_old_snapshot else "BEGIN")
         if tenure := (yield from self._acquire(session, "xact_lock")):
             yield from self._work(session, tenure, "xact_lock", reads=not has_old_snapshot)
             yield from self._commit(session, tenure, "INSERT INTO log VALUES ({}); COMMIT")
@@ -92,12 +85,12 @@ class AdvisoryLockWorkload(RecipeWorkload):
 
     def _take(self, session: PostgresSession, kind: str) -> Coro[bool]:
         function = self.rng.choice(("pg_advisory_", "pg_try_advisory_")) + kind
-        return (yield from _query(session, f"SELECT {function}(1)")) != [(False,)]
+        return (yield from query(session, f"SELECT {function}(1)")) != [(False,)]
 
     def _work(self, session: PostgresSession, tenure: Tenure, kind: str, reads: bool) -> Coro[None]:
         """Read the table, pause, and perhaps ask for the lock again, as a leader does that checks its role."""
         if reads:
-            tenure.seen = {row[0] for row in (yield from _query(session, "SELECT id FROM log"))}
+            tenure.seen = {row[0] for row in (yield from query(session, "SELECT id FROM log"))}
         yield Sleep(self.rng.choice(PAUSE_SECONDS))
         begin = self.clock()
         if self.rng.random() < 0.3 and (yield from self._take(session, kind)):
@@ -107,7 +100,7 @@ class AdvisoryLockWorkload(RecipeWorkload):
         row, begin = self.next_unique_id(), self.clock()
         tenure.written.add(row)
         try:
-            yield from _query(session, template.format(row))
+            yield from query(session, template.format(row))
         except Aborted:
             self._is_committed[row] = False
             self.count("refused writes")
@@ -118,7 +111,7 @@ class AdvisoryLockWorkload(RecipeWorkload):
     def finish(self, database: KvDatabase) -> Coro[None]:
         """Require that closed sessions have left no lock, and read the table."""
         yield from self.wait_until_empty(database, kind_prefix(LOCK))
-        _, rows = yield from self.retry_until_ok(lambda: _query(self._connect(database), "SELECT id FROM log"))
+        _, rows = yield from self.retry_until_ok(lambda: query(self._connect(database), "SELECT id FROM log"))
         self._rows = {row[0] for row in rows}
         yield from self.revoke_all_leases(database)
 
@@ -127,21 +120,3 @@ class AdvisoryLockWorkload(RecipeWorkload):
         check_tenures(self._tenures, self._rows)
         if wrong := [row for row, is_committed in self._is_committed.items() if is_committed != (row in self._rows)]:
             raise Violation(f"the reported outcomes of these writes are wrong: {wrong}")
-
-
-def _query(session: PostgresSession, text: str) -> Coro[Rows]:
-    """Run the statements of a Query message, and return the rows of the last. Raises Aborted or OutcomeUnknown."""
-    statements = session.parse(text)
-    rows: Rows = []
-    try:
-        for statement in statements:
-            portal, rows = session.open(statement), []
-            while not portal.done:
-                rows += yield from session.execute(portal, 0, statement is statements[-1])
-        yield from session.sync()
-    except SqlError as error:
-        session.fail()
-        if error.state not in EXPECTED_SQLSTATES:
-            raise Violation(f"unexpected error {error.state}: {error}") from error
-        raise (OutcomeUnknown if error.state == "40003" else Aborted)(str(error)) from error
-    return rows

@@ -1,0 +1,75 @@
+"""PostgreSQL sessions in simulated client processes, each of which acts as a gateway."""
+
+from collections.abc import Container
+
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.errors import SqlError
+from argosy.sql.expression.compiler import Rows
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.session import PostgresSession
+from argosy.sql.session.sources import simulated_sources
+from argosy.sql.storage.login_settings import LoginSettings
+from argosy.testing.checkers.history import Violation
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.locks.requests import unlock
+from argosy.txn.contention.modes import PREFIX_MODES
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
+
+TRANSIENT_STATES = ("08006", "40001", "40003", "40P01", "53100", "55P03")
+
+
+class SimulatedSession(PostgresSession):
+    """A session that lets a workload reach below SQL."""
+
+    @property
+    def database(self) -> KvDatabase:
+        """The SQL keyspace, through the session's client."""
+        return self._engine.database
+
+    def lose_locks(self) -> Coro[bool]:
+        """Release the open transaction's locks without its knowledge, and return whether it had asked for any."""
+        transaction = self._transactions.transaction
+        locks = None if transaction is None else transaction.state.locks
+        if locks is not None:
+            prefixes = {key: None for key, modes in locks.wanted.items() if modes & PREFIX_MODES}
+            yield from unlock(self.database.router, locks.owner_id, list(locks.wanted), prefixes, None)
+        return locks is not None
+
+
+class Gateways:
+    """The SQL engine of each client process."""
+
+    def __init__(self) -> None:
+        self._engines: dict[KvDatabase, PostgresEngine] = {}
+        self._process_id = 0
+
+    def connect(self, database: KvDatabase, settings: dict[str, str], has_defaults: bool = False) -> SimulatedSession:
+        """Return a new session, which behaves as with `--postgres-defaults` if `has_defaults` is set."""
+        if database not in self._engines:
+            engine = self._engines[database] = PostgresEngine(database.router)
+            engine.sources, engine.database = simulated_sources(database.router), database.with_keyspace(SQL_SPACE)
+        self._process_id += 1
+        engine, login = self._engines[database], LoginSettings(has_defaults)
+        return SimulatedSession(engine, "argosy", "argosy", self._process_id, settings, None, login)
+
+
+def query(session: PostgresSession, text: str, expected: Container[str] = TRANSIENT_STATES) -> Coro[Rows]:
+    """Run the statements of a Query message, and return the rows of the last.
+
+    Raises Aborted or OutcomeUnknown for an error with an `expected` SQLSTATE, and Violation for any other.
+    """
+    statements = session.parse(text)
+    rows: Rows = []
+    try:
+        for statement in statements:
+            portal, rows = session.open(statement), []
+            while not portal.done:
+                rows += yield from session.execute(portal, 0, statement is statements[-1])
+        yield from session.sync()
+    except SqlError as error:
+        session.fail()
+        if error.state not in expected:
+            raise Violation(f"unexpected error {error.state} of {text!r}: {error}") from error
+        raise (OutcomeUnknown if error.state == "40003" else Aborted)(str(error)) from error
+    return rows

@@ -11,7 +11,7 @@ from itertools import islice
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import HeldMemory, Reservation, estimate_row_bytes
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
@@ -21,7 +21,7 @@ from argosy.sql.executor.operators import (
 )
 from argosy.sql.executor.query.distinct import HashDistinct
 from argosy.sql.executor.spill.spool import Partitions, Spool
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_non_null_values, compile_projection
+from argosy.sql.expression.compiler import BatchFunction, compile_non_null_values, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.functions import aggregate as functions
 from argosy.sql.functions.accumulators import Collector, Count

@@ -6,7 +6,7 @@ from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.join import build_join
@@ -31,7 +31,7 @@ from argosy.sql.executor.subquery import CompiledInitPlan, build_apply, run_init
 from argosy.sql.executor.system.scan import build_system_scan
 from argosy.sql.executor.window.operator import build_window
 from argosy.sql.executor.write import WriteExecutor
-from argosy.sql.expression.compiler import ParamRows, Rows
+from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.expression.nodes import Expression, Parameter, split_conjuncts, walk
 from argosy.sql.functions.environment import Environment
 from argosy.sql.optimizer.joins.estimates import TableRows

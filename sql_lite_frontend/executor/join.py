@@ -20,7 +20,7 @@ from argosy.sql.base.limits import (
     SPAN_LOOKUP_COST,
 )
 from argosy.sql.base.memory import Reservation, estimate_batch_bytes, estimate_row_bytes
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
@@ -30,7 +30,6 @@ from argosy.sql.executor.operators import (
 )
 from argosy.sql.executor.query.block_join import BlockJoin, CompiledJoin, RowsByKey
 from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan, ScanDecoder
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import conjoin
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import bind_comparison

@@ -12,10 +12,10 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowIndex
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection, compile_scalar
+from argosy.sql.expression.compiler import BatchFunction, compile_projection, compile_scalar
 from argosy.sql.planner import plan
 
 CANCELLED = "57014"

@@ -15,10 +15,10 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import Reservation
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection, compile_scalar
+from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_scalar
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
 from argosy.txn.client.transaction import KvTransaction

@@ -13,19 +13,12 @@ from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.datatypes.keys import NULL
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, PAGE_ROWS_MAX, SPANS_MAX
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.expression import nodes
-from argosy.sql.expression.compiler import (
-    BatchFunction,
-    ParamRows,
-    Rows,
-    compile_bulk_row,
-    compile_scalar,
-    compile_values,
-)
+from argosy.sql.expression.compiler import BatchFunction, ParamRows, compile_bulk_row, compile_scalar, compile_values
 from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter, conjoin, split_conjuncts
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long

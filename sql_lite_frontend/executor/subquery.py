@@ -15,11 +15,11 @@ from argosy.sql.base.arrays import ELEMENTS_MAX, Array, accumulate
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.memory import estimate_row_bytes
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
-from argosy.sql.expression.compiler import BatchFunction, InSet, Rows, compile_projection
+from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import plan
 

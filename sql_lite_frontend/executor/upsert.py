@@ -14,10 +14,11 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_current, locks_writes
 from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer, get_values
-from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
+from argosy.sql.expression.compiler import compile_filter, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
 from argosy.sql.planner.columns import old_column_positions

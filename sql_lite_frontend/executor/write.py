@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
 from argosy.sql.executor.operators import ExecutionContext, Operator
@@ -19,7 +20,7 @@ from argosy.sql.executor.references.uniqueness import check_written
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.upsert import ConflictHandler
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection
+from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Schema, Table
 

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_current, locks_writes
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
 from argosy.sql.planner.stored.defaults import compile_generated_columns

@@ -13,8 +13,7 @@ from operator import itemgetter
 from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row, Value
-from argosy.sql.base.rows import Rows as Rows
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.expression.value_lists import InSet as InSet
 from argosy.sql.expression.value_lists import as_value_list

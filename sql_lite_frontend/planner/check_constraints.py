@@ -10,10 +10,10 @@ from dataclasses import replace
 from datetime import UTC, tzinfo
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.compiler import Rows, compile_filter
+from argosy.sql.expression.compiler import compile_filter
 from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan

@@ -3,14 +3,13 @@
 import codecs
 from collections.abc import Iterable, Sequence
 from functools import partial
-from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
 from argosy.sql.copying.decoder import RECORD_CHARS_MAX, RowDecoder
@@ -18,7 +17,6 @@ from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.postgres_ast import Copy
 from argosy.sql.planner.columns import column_position
@@ -114,7 +112,7 @@ def start_copy_out(
     if statement.table is not None:
         table = yield from transactions.within(partial(_find_table, statement.table))
         if table is None:
-            columns: Sequence[Any] = statement.columns or [ast.Star("")]
+            columns: Sequence[ast.Expression] = statement.columns or [ast.Star("")]
         else:
             columns = [
                 ast.Column("", each.name, dialect=Dialect.POSTGRES) for each in _copied_columns(statement, table)
@@ -158,7 +156,7 @@ class _TextDecoder(RowDecoder):
         self._ended = self._ended or record == END_OF_DATA  # Whatever follows is ignored, also in CSV.
         return None if self._ended else super()._take_record(record)
 
-    def _value(self, field: str, position: int) -> Any:
+    def _value(self, field: str, position: int) -> Value:
         null = self._options.null
         if field == null and not self._force_not_null[position]:
             return None

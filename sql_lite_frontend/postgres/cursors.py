@@ -3,9 +3,9 @@
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Fetch
 from argosy.sql.session.result import Result
 

@@ -10,10 +10,10 @@ from argosy.sql.base.datatypes.definition import Reader, Writer
 from argosy.sql.base.datatypes.pg_types import text_decoder, type_of_oid
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.settings import seconds_of
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
 from argosy.sql.postgres.commands.databases import require_own_database

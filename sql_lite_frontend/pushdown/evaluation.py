@@ -10,11 +10,11 @@ from functools import lru_cache, wraps
 from itertools import repeat
 from typing import ParamSpec, TypeVar, cast
 
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.expression import nodes
-from argosy.sql.expression.compiler import Rows, compile_non_null_values, compile_projection
+from argosy.sql.expression.compiler import compile_non_null_values, compile_projection
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import AGGREGATES, Sum
 from argosy.sql.pushdown.checker import check_program

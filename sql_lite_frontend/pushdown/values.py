@@ -10,10 +10,9 @@ from itertools import islice
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_integer, check_real
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.pushdown.program import SINGLE, Slot
 from argosy.sql.storage.row_encoding import VALUE_DECODERS, VALUE_ENCODERS
 

@@ -17,13 +17,13 @@ from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import Executable, compile_bulk_plan, prepare
 from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.expression.compiler import Rows, compile_scalar
+from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Parameter
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Statement

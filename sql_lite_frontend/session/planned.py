@@ -9,6 +9,7 @@ from argosy.sql.base.datatypes.builtin.enums import UnresolvedTypeError
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.builder import (
     Executable,
@@ -26,7 +27,6 @@ from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteExecutor
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, OtherVersion, ParameterSpec
 from argosy.sql.planner.binder import Binder

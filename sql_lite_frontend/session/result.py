@@ -5,9 +5,9 @@ from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.operators import Operator
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.storage.key_encoding import is_version_key
 from argosy.txn.protocol.errors import (
     Aborted,

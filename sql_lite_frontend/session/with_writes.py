@@ -11,13 +11,13 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.builder import Executable
 from argosy.sql.executor.operators import ExecutionContext, Operator
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.subquery import evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write import WriteExecutor, WriteResult
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.planner.with_writes import HIDDEN_WRITE
 from argosy.sql.session.result import Result

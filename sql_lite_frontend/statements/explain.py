@@ -13,11 +13,10 @@ from dataclasses import dataclass
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan
 from argosy.sql.executor.scan import SpanEvaluator
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
 from argosy.sql.storage.key_encoding import prefix_end

@@ -6,10 +6,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend, Role
 from argosy.sql.base.system.relations import PUBLIC
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.storage.databases import DEFAULT_NAMES
 from argosy.sql.system.objects import (
     DATABASE_OID,

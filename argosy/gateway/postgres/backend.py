@@ -16,8 +16,8 @@ from argosy.gateway.postgres.formats import CopyOutput, Formats, RowFormat, expa
 from argosy.gateway.postgres.framing import Message, MessageQueue
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.text_formats.encodings import UTF8, decode_text, find_encoding
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession

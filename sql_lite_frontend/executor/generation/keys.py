@@ -6,8 +6,8 @@ from itertools import groupby
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.keys import decode_integer, encode_integer
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
 from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter

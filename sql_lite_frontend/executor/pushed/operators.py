@@ -8,13 +8,13 @@ from functools import cache, partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.pushed.translation import PARTIAL_AGGREGATES, Pushdown, partial_aggregates
 from argosy.sql.executor.scan import ScanDecoder, SpanEvaluator, SpanScan, page_sizes
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection, compile_values
+from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_values
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import Average

@@ -14,10 +14,10 @@ from math import inf
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS, HASH_ENTRY_BYTES
 from argosy.sql.base.memory import estimate_batch_bytes
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.operators import Append, ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.spill.spool import Spool, in_batches
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection
+from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection
 from argosy.sql.planner import plan
 
 RowsByKey = dict[Row, Rows]

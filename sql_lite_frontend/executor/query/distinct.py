@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import (
     Append,
     ExecutionContext,
@@ -17,7 +17,7 @@ from argosy.sql.executor.operators import (
     PacedScan,
 )
 from argosy.sql.executor.spill.spool import Partitions
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection
+from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import plan
 
 

@@ -6,10 +6,10 @@ from itertools import islice
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
 from argosy.sql.executor.spill.row_index import RowSet
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection, compile_values
+from argosy.sql.expression.compiler import BatchFunction, compile_projection, compile_values
 from argosy.sql.planner import plan
 
 

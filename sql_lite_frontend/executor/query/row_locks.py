@@ -4,10 +4,9 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor import locks
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter

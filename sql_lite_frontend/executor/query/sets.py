@@ -5,9 +5,9 @@ from itertools import islice, zip_longest
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
-from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection
+from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import plan
 
 

@@ -5,9 +5,9 @@ every job in it, so such a node gets its input one row at a time.
 """
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.operators import Operator, OperatorFactory
 from argosy.sql.expression import nodes
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 
 

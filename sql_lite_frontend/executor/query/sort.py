@@ -10,11 +10,10 @@ from operator import itemgetter
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS, MERGED_RUNS, SORT_RUN_ROWS
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.spill.spool import SpillFile, Spool, in_batches
 from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner import plan
 
 

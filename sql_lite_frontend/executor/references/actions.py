@@ -3,10 +3,11 @@
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.references.links import Link, Value
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
-from argosy.sql.expression.compiler import Rows, compile_projection
+from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.planner import plan
 from argosy.sql.planner.columns import coerce_to_column, old_column_positions, plan_row_update

@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import locks_writes, reading_after_locks
 from argosy.sql.executor.references.actions import compile_action
 from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table, table_links
 from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again, check_written
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import RowChanges, WriteBuffer
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.row_decoder import KeyValues

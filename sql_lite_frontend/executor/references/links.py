@@ -14,10 +14,10 @@ from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import KEYS_MAX, LOOKUP_SPANS
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.write_buffer import get_values
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.storage.catalog import ForeignKey, Index, Schema, Table
 from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_too_long, tuple_getter

@@ -12,8 +12,7 @@ from decimal import Decimal
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
-from argosy.sql.base.rows import Value
-from argosy.sql.expression.compiler import Rows
+from argosy.sql.base.rows import Rows, Value
 
 
 def _as_text(kind: DataType) -> tuple[Converter, Converter]:

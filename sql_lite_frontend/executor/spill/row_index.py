@@ -6,10 +6,9 @@ from itertools import chain
 from struct import Struct
 
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.spill.spool import SpillFile, Spool
 from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.expression.compiler import Rows
 
 BLOCK_BYTES = 3 << 10  # A lookup decodes a whole block.
 BUCKET_BITS = 12

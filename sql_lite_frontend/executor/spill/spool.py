@@ -8,10 +8,9 @@ from weakref import finalize
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, SPILL_BLOCK_BYTES, SPILL_PARTITIONS
 from argosy.sql.base.memory import Reservation, estimate_batch_bytes
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.spill.codec import BlockCodec
 from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.expression.compiler import Rows
 
 Block = tuple[int, int]  # offset and length in a file
 CACHED_BLOCKS = 16  # blocks that a spool keeps decoded for access by position

@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.operators import ExecutionContext, OperatorFactory, PacedScan
-from argosy.sql.expression.compiler import Rows, compile_scalar
+from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.planner.plan import SystemScan
 from argosy.sql.storage.index_entries import tuple_getter
 

@@ -7,12 +7,11 @@ from operator import itemgetter
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
 from argosy.sql.executor.spill.spool import Spool
 from argosy.sql.executor.window.aggregates import BUSY, FrameAggregate
 from argosy.sql.executor.window.frames import Partition, frame_parts
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.functions.windows import WINDOW_FUNCTIONS, Call, IndexedRows
 from argosy.sql.planner import plan
 

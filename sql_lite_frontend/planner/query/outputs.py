@@ -119,31 +119,12 @@ def finish_query(
     `order` holds the bound sort expressions, of which the first `distinct_keys` are those of DISTINCT ON.
     """
     distinct = isinstance(query, ast.Select) and query.distinct
-    if shared := {each: output_field(each, "order") for each in order if nodes.is_volatile(each) and each in outputs}:
-        source = plan.Project(source, (*source.fields, *shared), (*source.fields, *shared.values()))
-        outputs, order = ([shared.get(each, each) for each in part] for part in (outputs, order))
+    source, outputs, order = _share_volatile_keys(source, outputs, order)
     order = list(map(sort_value, order, query.order_by))
     if locks or (not distinct and (order or query.limit is not None) and any(map(nodes.is_volatile, outputs))):
         return _project_last(source, outputs, names, order, query, clause, distinct_keys, locks)
-    positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
-    extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
-    outputs, fields, unknowns = _typed_outputs(outputs, names)
-    if distinct and extra:  # The extra sort keys are computed from the deduplicated rows.
-        source = plan.Distinct(plan.Project(source, tuple(outputs), tuple(fields)))
-        mapping = dict(zip(outputs, fields, strict=True))
-        locations = [
-            each.expression.location for each, position in zip(query.order_by, positions, strict=True) if position < 0
-        ]
-        extra = [_rebind_to_outputs(each, mapping, i) for each, i in zip(extra, locations, strict=True)]
-        outputs, fields, distinct = fields, [output_field(each, each.name) for each in fields], False
-    hidden = [output_field(each, "order") for each in extra]
-    node: plan.Node = plan.Project(source, (*outputs, *extra), (*fields, *hidden))
-    node = plan.Distinct(node) if distinct else node
-    hidden_fields = iter(hidden)
-    keys = tuple(
-        plan.SortKey(fields[position] if position >= 0 else next(hidden_fields), each.descending, each.nulls_first)
-        for position, each in zip(positions, query.order_by, strict=True)
-    )
+    node, fields, keys, unknowns = _project(source, outputs, names, order, query.order_by, distinct)
+    has_hidden = len(node.fields) > len(fields)
     if keys:
         node = plan.Sort(node, keys)
     if distinct_keys:
@@ -151,9 +132,46 @@ def finish_query(
     limit, offset = _bind_row_count(query.limit, "LIMIT", clause), _bind_row_count(query.offset, "OFFSET", clause)
     if limit is not None or offset is not None:
         node = plan.Limit(node, limit, offset)
-    if hidden:
-        node = plan.Project(node, tuple(fields), tuple(output_field(each, each.name) for each in fields))
+    if has_hidden:
+        node = plan.Project(node, fields, tuple(output_field(each, each.name) for each in fields))
     return QueryPlan(node, tuple(names), unknowns)
+
+
+def _share_volatile_keys(
+    source: plan.Node, outputs: Sequence[Expression], order: Sequence[Expression]
+) -> tuple[plan.Node, Sequence[Expression], Sequence[Expression]]:
+    """Evaluate each volatile sort key that is also an output once, in a projection that precedes both."""
+    shared = {each: output_field(each, "order") for each in order if nodes.is_volatile(each) and each in outputs}
+    if not shared:
+        return source, outputs, order
+    source = plan.Project(source, (*source.fields, *shared), (*source.fields, *shared.values()))
+    return source, [shared.get(each, each) for each in outputs], [shared.get(each, each) for each in order]
+
+
+def _project(
+    source: plan.Node,
+    outputs: Sequence[Expression],
+    names: Sequence[str],
+    order: Sequence[Expression],
+    items: Sequence[ast.OrderByItem],
+    distinct: bool,
+) -> tuple[plan.Node, tuple[Field, ...], tuple[plan.SortKey, ...], dict[int, Expression]]:
+    """Compute the outputs and the other sort keys. Returns the plan, the outputs' fields, the keys and `unknowns`."""
+    positions = [outputs.index(each) if each in outputs else -1 for each in order]
+    extra = {number: each for number, each in enumerate(order) if positions[number] < 0}
+    outputs, fields, unknowns = _typed_outputs(outputs, names)
+    if distinct and extra:  # The extra sort keys are computed from the deduplicated rows.
+        source = plan.Distinct(plan.Project(source, tuple(outputs), tuple(fields)))
+        mapping = dict(zip(outputs, fields, strict=True))
+        extra = {i: _rebind_to_outputs(each, mapping, items[i].expression.location) for i, each in extra.items()}
+        outputs, fields, distinct = fields, [output_field(each, each.name) for each in fields], False
+    hidden = {number: output_field(each, "order") for number, each in extra.items()}
+    node = plan.Project(source, (*outputs, *extra.values()), (*fields, *hidden.values()))
+    keys = tuple(
+        plan.SortKey(hidden.get(number) or fields[positions[number]], each.descending, each.nulls_first)
+        for number, each in enumerate(items)
+    )
+    return plan.Distinct(node) if distinct else node, tuple(fields), keys, unknowns
 
 
 def _typed_outputs(

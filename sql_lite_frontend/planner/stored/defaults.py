@@ -5,7 +5,8 @@ from collections.abc import Callable
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
-from argosy.sql.expression.compiler import Rows, compile_projection
+from argosy.sql.base.rows import Rows
+from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect

@@ -5,7 +5,8 @@ The text never qualifies a column, so it can be bound to the fields of a table u
 
 from collections.abc import Callable, Sequence
 
-from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
+from argosy.sql.base.rows import Rows
+from argosy.sql.expression.compiler import compile_filter, compile_projection
 from argosy.sql.expression.nodes import Expression, Field, split_conjuncts
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type

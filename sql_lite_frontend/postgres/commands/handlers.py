@@ -9,10 +9,9 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import OtherVersion
 from argosy.sql.parser.pg_query.script import parse_script

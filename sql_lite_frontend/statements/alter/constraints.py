@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.references.links import referenced_key
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.planner.check_constraints import add_check, compile_checks, plan_checks

@@ -6,12 +6,12 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import FOREIGN_KEYS_MAX
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.references.enforcement import enforces_foreign_keys, run_deferred_checks
 from argosy.sql.executor.references.links import Link, referenced_key, scan_table, table_links
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.parser import ast
 from argosy.sql.statements.table import column_positions
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables

@@ -7,9 +7,9 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.rules import DialectRules, rules_of

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.executor.generation.keys import retire_keys
 from argosy.sql.executor.references.uniqueness import find_duplicates
 from argosy.sql.executor.write_buffer import get_values
-from argosy.sql.expression.compiler import Rows
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.statements.schema.context import SchemaContext

@@ -5,7 +5,7 @@ from collections.abc import Container
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
-from argosy.sql.expression.compiler import Rows
+from argosy.sql.base.rows import Rows
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.session.sources import simulated_sources

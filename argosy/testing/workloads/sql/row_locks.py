@@ -10,7 +10,7 @@ from random import Random
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.sql.expression.compiler import Rows
+from argosy.sql.base.rows import Rows
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers import sql_indexes

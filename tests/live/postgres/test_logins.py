@@ -1,5 +1,6 @@
 """The startup of connections: TLS, passwords, roles and limits. The gateway runs in a thread, to allow patches."""
 
+import os
 import socket
 import ssl
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +17,7 @@ import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.cli import main
 from argosy.gateway.access.logins import FREE_FAILURES_PER_NAME
+from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.context import open_gateway
 from argosy.gateway.postgres import server as server_module
 from argosy.node.transport.certificates import create_ca, create_certificate
@@ -52,7 +54,7 @@ class Node:
 
     @contextmanager
     def gateway(self):
-        config = SimpleNamespace(node=1, node_address=address_of(self.db), tls_dir=str(self.tls_dir))
+        config = GatewayConfig(1, address_of(self.db), os.getpid(), "", str(self.tls_dir), False, False, {}, [])
         write, tokens, scope = lambda *words, **facts: self.lines.append(f"{words} {facts}"), [], trio.CancelScope()
 
         async def serve():

@@ -1,0 +1,27 @@
+"""READ COMMITTED on a healthy cluster whose ranges split, merge and move."""
+
+import pytest
+
+from argosy.testing.faults.schedule import generate_schedule
+from argosy.testing.runner import simulation
+from argosy.testing.workloads.sql.row_locks import CONSTRAINT_STATES, UNRELATED_CHANGES, RowLockWorkload
+
+BALANCING = dict.fromkeys(("split", "merge", "move leader", "move replica"), 1)
+
+
+class HealthyWorkload(RowLockWorkload):
+    """The workload without the three things that may cause a 40001, which therefore fails the run."""
+
+    serializable_probability = loss_probability = 0.0
+    schema_changes = UNRELATED_CHANGES
+    expected_states = ("40P01", "55P03", *CONSTRAINT_STATES)
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 12))])
+def test_no_transaction_fails_to_serialize(seed, calm_network, monkeypatch):
+    monkeypatch.setattr(simulation, "generate_schedule", lambda *given: generate_schedule(*given, BALANCING))
+    monkeypatch.setattr(simulation, "SHORT_RETENTION_PROBABILITY", 0.0)
+    monkeypatch.setattr(simulation, "DEADLINE_SECONDS", (10.0,))
+    totals = simulation.Simulation(seed, HealthyWorkload, nodes=4, ranges=4).run().totals()
+    assert totals["committed"] > 100
+    assert sum(totals.get(each, 0) for each in ("AdminSplit", "AdminMerge", "MoveLeader", "MoveReplica")) > 5

@@ -1,0 +1,219 @@
+"""An exhaustive check of rules N7 and N8 (docs/internals/locks.md), on a model of a few transactions.
+
+The model runs every interleaving of their steps, and can lose any lock at any time. It takes the ordinary commit as
+one atomic step, which the commit protocol's own tests justify.
+"""
+
+from itertools import combinations, combinations_with_replacement
+from typing import NamedTuple
+
+import pytest
+
+from argosy.txn.contention.modes import EXCLUSIVE_MODES, KEY_SHARE, NO_KEY_UPDATE, SHARE, UPDATE, conflicts
+
+COUNTER, STUDY, PARENT, CHILD, FIRST_NUMBER = range(5)
+NUMBERS = range(FIRST_NUMBER, FIRST_NUMBER + 3)  # the key that each transaction writes its number to
+INITIAL_ROWS = tuple((value, 0) for value in (0, 0, 0, None, None, None, None))  # the value and version of each key
+RULES = frozenset(("validate locks", "validate parents", "recheck constraints", "marks"))
+
+# A program is a series of statements. Each locks a key in a mode, or nothing, and then acts on its snapshot.
+PROGRAMS = {
+    "increment": ((COUNTER, NO_KEY_UPDATE, "increment"),),
+    "read, then write": ((COUNTER, SHARE, "remember"), (COUNTER, NO_KEY_UPDATE, "write remembered")),
+    "increment without a lock": ((None, 0, "increment"),),
+    "lock only": ((COUNTER, UPDATE, ""),),
+    "number": ((STUDY, UPDATE, ""), (None, 0, "number")),
+    "insert child": ((PARENT, KEY_SHARE, "insert child"),),
+    "update parent": ((PARENT, NO_KEY_UPDATE, "update parent"),),
+    "delete parent": ((PARENT, UPDATE, "delete parent"),),
+}
+GROUPS = (
+    ("increment", "read, then write", "increment without a lock", "lock only"),
+    ("number",),
+    ("insert child", "update parent", "delete parent"),
+)
+
+
+class Txn(NamedTuple):
+    program: str
+    is_read_committed: bool
+    phase: str = "snapshot"
+    position: int = 0
+    snapshot: tuple | None = None
+    reads: frozenset = frozenset()
+    writes: tuple = ()
+    locked: tuple = ()  # the key, mode and version of each lock that it has been granted
+    holds: frozenset = frozenset()  # the keys that a finished statement has locked exclusively
+    remembered: int = 0
+
+
+class State(NamedTuple):
+    txns: tuple
+    rows: tuple = INITIAL_ROWS
+    locks: frozenset = frozenset()  # transaction, key and mode
+    overlaps: frozenset = frozenset()  # pairs of transactions that have held one key exclusively at the same time
+
+
+def has_changed(keys, snapshot, rows):
+    return any(snapshot[key][1] != rows[key][1] for key in keys)
+
+
+def act(txn, number, action):
+    """Return the transaction after the body of a statement."""
+    reads, writes = set(txn.reads), dict(txn.writes)
+
+    def read(key):
+        reads.add(key)
+        return writes.get(key, txn.snapshot[key][0])
+
+    match action:
+        case "increment":
+            writes[COUNTER] = read(COUNTER) + 1
+        case "remember":
+            txn = txn._replace(remembered=read(COUNTER))
+        case "write remembered":
+            writes[COUNTER] = txn.remembered + 1
+        case "number":
+            writes[NUMBERS[number]] = sum(read(key) is not None for key in NUMBERS)
+        case "insert child" if read(PARENT) is not None:
+            writes[CHILD] = 0
+        case "update parent" if read(PARENT) is not None:
+            writes[PARENT] = 0
+        case "delete parent" if read(CHILD) is None:
+            writes[PARENT] = None
+    return txn._replace(reads=frozenset(() if txn.is_read_committed else reads), writes=tuple(sorted(writes.items())))
+
+
+def run_statement(state, number, txn):
+    """Take the statement's lock, and then run it or start it again. Returns None while it waits."""
+    key, mode, action = PROGRAMS[txn.program][txn.position]
+    if key is not None and (key, mode) not in [each[:2] for each in txn.locked]:
+        if any(owner != number and other == key and held & conflicts(mode) for owner, other, held in state.locks):
+            return None
+        state = state._replace(locks=state.locks | {(number, key, mode)})
+        txn = txn._replace(locked=(*txn.locked, (key, mode, state.rows[key][1])))
+        if has_changed([key], txn.snapshot, state.rows):
+            return state, txn._replace(phase="refresh")
+    txn = act(txn, number, action)
+    if key is not None:
+        holds = txn.holds | {key} if mode & EXCLUSIVE_MODES else txn.holds
+        txn = txn._replace(holds=holds, reads=txn.reads if txn.is_read_committed else txn.reads | {key})
+    if txn.position + 1 < len(PROGRAMS[txn.program]):
+        return state, txn._replace(position=txn.position + 1, phase="snapshot")
+    return state, txn._replace(phase="validate" if txn.is_read_committed else "commit")
+
+
+def validate(txn, rows, rules):
+    """Check the dependencies of READ COMMITTED at a fresh snapshot, and make them its read set (rule N7)."""
+    reads, is_valid = {key for key, _, _ in txn.locked}, True
+    for key, mode, version in txn.locked:
+        if mode == KEY_SHARE:
+            is_valid &= "validate parents" not in rules or not txn.writes or rows[key][0] is not None
+        else:
+            is_valid &= "validate locks" not in rules or rows[key][1] == version
+    if (PARENT, None) in txn.writes and "recheck constraints" in rules:
+        reads, is_valid = reads | {CHILD}, is_valid and rows[CHILD][0] is None
+    return txn._replace(phase="commit" if is_valid else "aborted", snapshot=rows, reads=frozenset(reads))
+
+
+def commit(state, txn, rules):
+    """Commit as an ordinary transaction, with a mark on each key that is locked exclusively (rule N8)."""
+    marks = {key: txn.snapshot[key][0] for key in txn.holds if "marks" in rules}
+    writes = marks | dict(txn.writes)
+    if has_changed(txn.reads | writes.keys(), txn.snapshot, state.rows):
+        return state, txn._replace(phase="validate" if txn.is_read_committed else "aborted")
+    rows = tuple((writes[key], row[1] + 1) if key in writes else row for key, row in enumerate(state.rows))
+    return state._replace(rows=rows), txn._replace(phase="committed")
+
+
+def step(state, number, rules):
+    """Return the state and the transaction after its next step, or None if it has ended or waits."""
+    txn = state.txns[number]
+    match txn.phase:
+        case "snapshot":
+            is_kept = txn.snapshot is not None and not txn.is_read_committed
+            return state, txn._replace(phase="statement", snapshot=txn.snapshot if is_kept else state.rows)
+        case "refresh":
+            is_valid = not has_changed(txn.reads, txn.snapshot, state.rows)
+            return state, txn._replace(phase="statement" if is_valid else "aborted", snapshot=state.rows)
+        case "statement":
+            return run_statement(state, number, txn)
+        case "validate":
+            return state, validate(txn, state.rows, rules)
+        case "commit":
+            return commit(state, txn, rules)
+
+
+def successors(state, rules, loses_locks):
+    for lock in state.locks if loses_locks else ():
+        yield state._replace(locks=state.locks - {lock})
+    for number in range(len(state.txns)):
+        if (result := step(state, number, rules)) is None:
+            continue
+        after, txn = result
+        if txn.phase in ("committed", "aborted"):
+            txn = Txn(txn.program, txn.is_read_committed, txn.phase)
+            after = after._replace(locks=frozenset(each for each in after.locks if each[0] != number))
+        txns = (*state.txns[:number], txn, *state.txns[number + 1 :])
+        overlaps = {(a, b) for a, b in combinations(range(len(txns)), 2) if txns[a].holds & txns[b].holds}
+        yield after._replace(txns=txns, overlaps=after.overlaps | overlaps)
+
+
+def reachable(txns, rules=RULES, loses_locks=True):
+    pending, seen = [State(txns)], set()
+    while pending:
+        yield (state := pending.pop())
+        new = set(successors(state, rules, loses_locks)) - seen
+        seen |= new
+        pending += new
+
+
+def violations(state):
+    values = [value for value, _ in state.rows]
+    committed = {number for number, txn in enumerate(state.txns) if txn.phase == "committed"}
+    increments = [number for number in committed if state.txns[number].program in GROUPS[0][:3]]
+    numbers = [values[key] for key in NUMBERS if values[key] is not None]
+    checks = {
+        "lost update": values[COUNTER] != len(increments),
+        "two holders committed": any(committed.issuperset(pair) for pair in state.overlaps),
+        "duplicate number": len(set(numbers)) < len(numbers),
+        "orphan": values[CHILD] is not None and values[PARENT] is None,
+    }
+    return {name for name, is_violated in checks.items() if is_violated}
+
+
+def mixes(group, size):
+    """Return each choice of programs and levels. READ COMMITTED locks all that it writes."""
+    txns = [Txn(name, level) for name in group for level in (False, True) if not level or "without" not in name]
+    return combinations_with_replacement(txns, size)
+
+
+def all_violations(groups, size, rules):
+    states = (state for group in groups for txns in mixes(group, size) for state in reachable(txns, rules))
+    return set().union(*map(violations, states))
+
+
+@pytest.mark.parametrize("size", [2, pytest.param(3, marks=pytest.mark.long)])
+@pytest.mark.parametrize("group", GROUPS, ids=lambda group: group[0])
+def test_lost_locks_break_nothing(group, size):
+    assert not all_violations([group], size, RULES)
+
+
+@pytest.mark.parametrize(
+    ("rule", "expected"),
+    [
+        ("validate locks", {"lost update", "two holders committed", "duplicate number"}),
+        ("validate parents", {"orphan"}),
+        ("recheck constraints", {"orphan"}),
+        ("marks", {"two holders committed", "duplicate number"}),
+    ],
+)
+def test_each_rule_is_needed(rule, expected):
+    assert all_violations(GROUPS, 2, RULES - {rule}) == expected
+
+
+@pytest.mark.parametrize("programs", [("increment", "increment", "lock only"), ("number",) * 3])
+def test_read_committed_never_aborts_while_locks_hold(programs):
+    states = list(reachable(tuple(Txn(each, True) for each in programs), loses_locks=False))
+    assert not any(txn.phase == "aborted" for state in states for txn in state.txns)
+    assert any(all(txn.phase == "committed" for txn in state.txns) for state in states)

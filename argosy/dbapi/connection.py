@@ -115,9 +115,6 @@ class Connection:
         """Discard the open transaction, if any. It works while the cluster is down, and only releases locks there."""
         self.require_open()
         self._rollback_when_possible()
-        if self.session.has_unwanted_locks:
-            with suppress(NestedCall, NodeError):
-                self._lock.call(self._runner.run, self.session.release_locks())
 
     def close(self) -> None:
         """Roll back and close the connection. The last connection to a directory stops its node. Idempotent."""
@@ -147,6 +144,11 @@ class Connection:
             self._lock.call(self._rollback)
         except NestedCall:
             self._rollback_pending = True
+            return
+        # Until a forked child has a session of its own, the locks are those of its parent.
+        if self.session.has_unwanted_locks and self._forks == self._lock.forks:
+            with suppress(NestedCall, NodeError):
+                self._lock.call(self._runner.run, self.session.release_locks())
 
     def require_open(self, cursor_closed: bool = False) -> None:
         """Raise `InterfaceError` if the connection or cursor is closed."""
@@ -170,6 +172,7 @@ class Connection:
         self._engine = self._make_engine(self._database.router)
         self._runner = self._database.runner
         self.session = self._engine.session()
+        weakref.finalize(self, self.session.rollback)  # Otherwise a forgotten transaction renews its locks forever.
 
     def _restart_after_fork(self) -> None:
         """Replace the engine, which has the parent's router and would repeat the parent's transaction ids.

@@ -112,14 +112,14 @@ def test_signal_during_startup_leaves_nothing_behind(start, number, moment):
 
 
 def test_command_fails_when_its_last_node_dies(start):
-    dev = start("--nodes", "1")
+    dev = start("--nodes", "1", "--postgres-defaults")
     _, (pid,) = dev.ready()
     connection = HTTPConnection(dev.expect(r"Console: http://(\S+)/\n")[1], timeout=SECONDS)
     with closing(connection):
         connection.request("GET", "/")
         assert b"<title>Argosy</title>" in connection.getresponse().read()
     with psycopg.connect(dev.expect(r"psql (postgresql://\S+)")[1]) as postgres:
-        assert postgres.execute("SELECT 1").fetchone() == (1,)
+        assert postgres.execute("SHOW transaction_isolation").fetchone() == ("read committed",)
     os.kill(pid, signal.SIGKILL)
     assert dev.process.wait(SECONDS) == 1
     dev.expect("no node is left")

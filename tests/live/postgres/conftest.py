@@ -1,7 +1,8 @@
-"""One server for all tests of this folder. They share its database, so each uses table names of its own."""
+"""The servers of all tests of this folder. The tests share their databases, so each uses table names of its own."""
 
 import pytest
 
+from tests.live.postgres.cluster import DefaultsCluster
 from tests.live.postgres.server import running_server
 
 
@@ -10,6 +11,15 @@ def server(tmp_path_factory):
     with running_server(tmp_path_factory.mktemp("postgres")) as running:
         yield running
         assert "internal error" not in running.log.read_text()
+
+
+@pytest.fixture(scope="session")
+def defaults_cluster():
+    """Two nodes with `--postgres-defaults`."""
+    with DefaultsCluster() as cluster:
+        cluster.start(2)
+        yield cluster
+        assert not any("internal error" in log.read_text() for log in cluster.directory.glob("*.log"))
 
 
 @pytest.fixture

@@ -29,12 +29,12 @@ class PostgresServer:
 
 
 @contextmanager
-def running_server(directory, **process_options):
+def running_server(directory, *options, **process_options):
     log = directory / "node.log"
     command = [sys.executable, "-m", "argosy", "start", "--log-json", f"--data={directory / 'data'}"]
     with log.open("wb") as output:
         process = subprocess.Popen(
-            [*command, "--listen=127.0.0.1:0", "--pg-listen=127.0.0.1:0"],
+            [*command, "--listen=127.0.0.1:0", "--pg-listen=127.0.0.1:0", *options],
             stdout=output,
             stderr=output,
             **process_options,

@@ -22,6 +22,7 @@ from argosy.gateway.base.context import open_gateway
 from argosy.gateway.postgres import server as server_module
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.ranges.placement.protocol.access import Grant
+from argosy.runtime.postgres_defaults import set_postgres_defaults
 from argosy.txn.access import editing
 from argosy.txn.access.passwords import derive_verifier
 from tests.argosy.gateway.postgres import wire
@@ -93,6 +94,15 @@ def access_control(node):
         node.change(editing.set_enabled, False)
 
 
+@contextmanager
+def postgres_defaults(node, enabled):
+    node.db.runner.run(set_postgres_defaults(node.db._core, enabled))
+    try:
+        yield
+    finally:
+        node.db.runner.run(set_postgres_defaults(node.db._core, False))
+
+
 def fails(connection, statement):
     try:
         connection.execute(statement)
@@ -141,6 +151,24 @@ def test_roles_apply_to_open_connections(node):
                 wait_for("the new role", lambda: not fails(clerk, "INSERT INTO notes DEFAULT VALUES"))
                 node.change(editing.remove_user, "clerk")
                 wait_for("the end of the connection", lambda: fails(clerk, "SELECT 1") and clerk.closed)
+
+
+@pytest.mark.parametrize("has_defaults", [False, True])
+def test_user_who_cannot_write_takes_no_lock(node, has_defaults):
+    name, table = f"auditor{has_defaults:d}", f"ledger{has_defaults:d}"
+    node.change(editing.add_user, name, (Grant("read", "sql"),), VERIFIER)
+    with postgres_defaults(node, has_defaults), access_control(node), node.gateway():
+        with node.connect(dbname="argosy") as owner, node.connect(name, dbname="argosy") as auditor:
+            owner.execute(f"CREATE TABLE {table} AS SELECT 1 AS n")
+            wait_for("the node to enforce roles", lambda: fails(auditor, f"DELETE FROM {table}") == "42501")
+            for clause in ("FOR UPDATE", "FOR KEY SHARE", "FOR UPDATE SKIP LOCKED"):
+                auditor.execute("BEGIN")
+                if has_defaults:
+                    assert fails(auditor, f"SELECT n FROM {table} {clause}") == "42501"
+                else:
+                    assert auditor.execute(f"SELECT n FROM {table} {clause}").fetchall() == [(1,)]
+                assert owner.execute(f"SELECT n FROM {table} FOR UPDATE NOWAIT").fetchall() == [(1,)]
+                auditor.execute("COMMIT")
 
 
 @pytest.mark.parametrize(

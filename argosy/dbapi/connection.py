@@ -145,8 +145,7 @@ class Connection:
         except NestedCall:
             self._rollback_pending = True
             return
-        # Until a forked child has a session of its own, the locks are those of its parent.
-        if self.session.has_unwanted_locks and self._forks == self._lock.forks:
+        if self.session.has_unwanted_locks:
             with suppress(NestedCall, NodeError):
                 self._lock.call(self._runner.run, self.session.release_locks())
 

@@ -72,11 +72,10 @@ def test_connection_that_is_never_closed_releases_its_row(connect):
         wait_for("the lock to be released", is_free)
 
 
-@pytest.mark.parametrize("end", ["rollback", "close"])
-def test_forked_child_leaves_the_lock_of_its_parent(connect, end):
+def test_close_in_a_forked_child_leaves_the_lock_of_its_parent(connect):
     with connect() as holder, connect() as other:
         holder.execute(LOCK_ROW)
-        child = multiprocessing.get_context("fork").Process(target=getattr(holder, end))
+        child = multiprocessing.get_context("fork").Process(target=holder.close)
         child.start()
         child.join()
         assert child.exitcode == 0

@@ -221,7 +221,7 @@ def _run_gateway(
 
 
 def _turn_postgres_defaults_on(node: LocalNode, warn: Callable[[str], object]) -> Coro[None]:
-    """Keep trying until the cluster has the setting. A gateway does the same before its first login."""
+    """Keep trying until the cluster has the setting."""
     from argosy.runtime.embedded import make_core
     from argosy.runtime.postgres_defaults import set_postgres_defaults
 

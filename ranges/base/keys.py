@@ -18,7 +18,8 @@ SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
 ETCD_SPACE: Final = b"\x40"
 LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
-POSTGRES_DEFAULTS: Final = SQL_SPACE + b"\x20\x21\x15"  # It exists while the cluster has `--postgres-defaults`.
+POSTGRES_DEFAULTS: Final = SQL_SPACE + b"\x20\x21\x15"  # the setting `--postgres-defaults`
+POSTGRES_DEFAULTS_ON: Final = b""  # the value of that key while the setting is on
 # The display names of the key spaces.
 SPACE_NAMES: Final = {
     SYSTEM_SPACE[0]: "system",

@@ -19,7 +19,7 @@ collide with keys of the key-value API.
     0, 14, name                                the descriptor of an enum type
     0, 15, name                                the name of an extension that was created
     0, 20                                      the heartbeat of an older release's fence
-    0, 21                                      present if the cluster has `--postgres-defaults`
+    0, 21                                      present and empty if the cluster has `--postgres-defaults`
     0, 22                                      the settings of ALTER DATABASE ... SET
     0, 30, name                                the id of a created database
     0, 31, name                                the name of a dropped database

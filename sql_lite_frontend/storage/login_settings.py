@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.keys import POSTGRES_DEFAULTS_ON, SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.databases import catalog_prefix
 from argosy.sql.storage.key_encoding import DATABASE_SETTINGS_KEY, POSTGRES_DEFAULTS_KEY
@@ -26,7 +26,8 @@ RELEASED_BEHAVIOR = LoginSettings(False)
 def read_login_settings(transaction: KvTransaction) -> Coro[LoginSettings]:
     """Return the settings for the database of the transaction's keyspace."""
     switch, settings = yield from transaction.get_many((POSTGRES_DEFAULTS_KEY, DATABASE_SETTINGS_KEY))
-    return LoginSettings(switch is not None, () if settings is None else tuple(map(tuple, decode_plain(settings))))
+    pairs = () if settings is None else tuple(map(tuple, decode_plain(settings)))
+    return LoginSettings(switch == POSTGRES_DEFAULTS_ON, pairs)
 
 
 def change_database_setting(transaction: KvTransaction, database_id: int, name: str, value: str | None) -> Coro[None]:

@@ -24,7 +24,11 @@ class Destination(NamedTuple):
 
 
 class Databases:
-    """The lookups of one gateway. With `sets_defaults`, it turns `--postgres-defaults` on before its first login."""
+    """The lookups of one gateway.
+
+    `sets_defaults` means that its node was started with `--postgres-defaults`. The first login may come before the node
+    has stored that, so it stores the setting itself. It must not undo a later `argosy rules --no-postgres-defaults`.
+    """
 
     def __init__(self, sets_defaults: bool) -> None:
         self._sets_defaults = sets_defaults
@@ -34,7 +38,7 @@ class Databases:
         """Return where a login to `name` leads. Raises 3D000, or 57P03 if the cluster cannot tell."""
         try:
             if self._sets_defaults:
-                yield from set_postgres_defaults(database, True)
+                yield from set_postgres_defaults(database, True, only_first=True)
                 self._sets_defaults = False
             database_id = yield from resolve_database(database.with_keyspace(SQL_SPACE), name)
             settings = yield from self._settings(database.with_keyspace(SQL_SPACE), database_id or DEFAULT_DATABASE_ID)

@@ -1,12 +1,15 @@
 """The setting `--postgres-defaults` on real processes: its flags, and what a login gets with and without it."""
 
 import json
+import os
 import re
+import signal
 
 import psycopg
 import pytest
 
 import argosy
+from argosy.bench.harness.cluster import wait_for
 from tests.argosy.cli.test_keys import run
 from tests.argosy.gateway.postgres import wire
 from tests.live.postgres.server import running_server
@@ -50,6 +53,16 @@ def test_rules_turns_the_setting_off_and_on_for_later_logins(defaults_cluster):
         psycopg.connect(mistyped)
 
 
+def test_first_login_at_a_gateway_does_not_turn_the_setting_on_again(defaults_cluster):
+    os.kill(defaults_cluster.gateway_pid(1), signal.SIGKILL)
+    try:
+        rules(defaults_cluster.address(), "--no-postgres-defaults")
+        with defaults_cluster.connect(1) as connection:
+            assert isolation(connection) == "serializable"
+    finally:
+        rules(defaults_cluster.address(), "--postgres-defaults")
+
+
 def test_options_override_alter_database_which_overrides_the_default(defaults_cluster):
     def level(database, **options):
         with defaults_cluster.connect(2, database, **options) as connection:
@@ -72,7 +85,7 @@ def test_cluster_that_was_started_with_the_flag_takes_a_restore(defaults_cluster
     with argosy.connect(defaults_cluster.address()) as db:
         db.backup(tmp_path / "backups")
     with running_server(tmp_path, "--postgres-defaults") as target:
-        target.connect().close()  # The setting is stored by now.
+        wait_for("the setting", lambda: json.loads(rules(target.address, "--json"))["postgres_defaults"])
         with argosy.connect(target.address) as db:
             db.restore(tmp_path / "backups")
         with target.connect() as connection:

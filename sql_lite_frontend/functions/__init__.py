@@ -5,7 +5,7 @@ builtin.py        the list of the entries of Argosy's dialect
 limits.py         the limit on the size of a result
 scalar.py         the basic scalar functions
 library/          further scalar functions and operators, by topic
-postgres/         the functions, operators and casts of PostgreSQL's dialect
+pg_library/       the functions, operators and casts of PostgreSQL's dialect
 arrays/           the functions on arrays, and those that return rows
 arithmetic.py     range-checked arithmetic
 exact.py          decimal arithmetic for literals such as 0.07

@@ -43,7 +43,7 @@ def program_name(operation: Operation) -> str:
 
 
 def _postgres_arithmetic(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Value]]]:
-    from argosy.sql.functions.postgres.arithmetic import PROGRAM_OPERATORS
+    from argosy.sql.functions.pg_library.arithmetic import PROGRAM_OPERATORS
 
     if name in PROGRAM_OPERATORS and types == (PROGRAM_OPERATORS[name][0],) * 2:
         yield PROGRAM_OPERATORS[name]

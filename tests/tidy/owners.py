@@ -48,7 +48,10 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
     "greenlet": ("argosy/gateway/postgres/preemption.py",),
-    "regex": ("sql_lite_frontend/functions/postgres/patterns.py", "sql_lite_frontend/functions/postgres/greediness.py"),
+    "regex": (
+        "sql_lite_frontend/functions/pg_library/patterns.py",
+        "sql_lite_frontend/functions/pg_library/greediness.py",
+    ),
     "sqlglot": (
         "sql_lite_frontend/parser/parser.py",
         "sql_lite_frontend/parser/conversion.py",
@@ -164,7 +167,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/base/datatypes/parameters.py",
         "sql_lite_frontend/base/datatypes/builtin/uuid.py",
         "sql_lite_frontend/functions/environment.py",
-        "sql_lite_frontend/functions/postgres/extensions.py",
+        "sql_lite_frontend/functions/pg_library/extensions.py",
     ),
     # modules that can execute data as code, and another database
     "pickle": (),

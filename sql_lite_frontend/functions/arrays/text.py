@@ -6,7 +6,7 @@ from typing import Any
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.functions.limits import check_length
-from argosy.sql.functions.postgres.patterns import find_all
+from argosy.sql.functions.pg_library.patterns import find_all
 
 
 def join(array: Array | None, separator: str | None, null: str | None = None) -> str | None:

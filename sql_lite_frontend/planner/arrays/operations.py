@@ -13,7 +13,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.arrays import elements, shapes, text
-from argosy.sql.functions.postgres.documents import assign_member
+from argosy.sql.functions.pg_library.documents import assign_member
 from argosy.sql.functions.registry import in_postgres
 from argosy.sql.planner.arrays.operands import (
     INT4,

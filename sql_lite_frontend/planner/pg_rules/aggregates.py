@@ -16,7 +16,7 @@ from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_volatile, walk
 from argosy.sql.functions.accumulators import Collector
 from argosy.sql.functions.aggregate import AGGREGATES, WIDE_SUM
-from argosy.sql.functions.postgres.aggregates import (
+from argosy.sql.functions.pg_library.aggregates import (
     ExactAverage,
     ExactVariance,
     for_each_fraction,

@@ -21,7 +21,7 @@ from argosy.sql.base.types import TEMPORAL_TYPES, Type, Typed, TypeInfo
 from argosy.sql.base.values import normalize_numeric, too_many_digits
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.environment import Environment
-from argosy.sql.functions.postgres.conversions import find_conversion, from_string, is_implicit, over_elements
+from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
 from argosy.sql.planner.binding.clock import transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, strict, to_client_type, to_result
 from argosy.sql.planner.binding.session import call_system_function

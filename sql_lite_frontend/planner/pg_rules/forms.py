@@ -18,7 +18,7 @@ from argosy.sql.base.types import JSON_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, evaluate_once
 from argosy.sql.functions.library import json_values, text
-from argosy.sql.functions.postgres import documents, strings
+from argosy.sql.functions.pg_library import documents, strings
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_expression
 from argosy.sql.planner.binding.clock import CLOCK_KEYWORDS, bind_clock, transaction_time

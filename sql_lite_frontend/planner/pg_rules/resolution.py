@@ -9,8 +9,8 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation
-from argosy.sql.functions.postgres.conversions import find_conversion
-from argosy.sql.functions.postgres.overloads import ANY, Candidate, Types, best_overloads
+from argosy.sql.functions.pg_library.conversions import find_conversion
+from argosy.sql.functions.pg_library.overloads import ANY, Candidate, Types, best_overloads
 from argosy.sql.functions.registry import by_name
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.binding.coercion import to_client_type

@@ -10,7 +10,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions import builtin
 from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.postgres import (
+from argosy.sql.functions.pg_library import (
     documents,
     extensions,
     fields,

@@ -9,7 +9,7 @@ from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.functions.arrays import sets, text
-from argosy.sql.functions.postgres.conversions import is_implicit
+from argosy.sql.functions.pg_library.conversions import is_implicit
 from argosy.sql.planner.arrays.operands import INT4, element_of, first_array, to_function
 from argosy.sql.planner.binding.registry import Arguments, Form, SetBinder
 from argosy.sql.planner.binding.site import Site

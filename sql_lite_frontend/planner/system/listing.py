@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.builtin.text import STRINGS
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import PG_TYPES
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.functions.postgres.conversions import find_conversion
+from argosy.sql.functions.pg_library.conversions import find_conversion
 from argosy.sql.functions.registry import Aggregate
 from argosy.sql.functions.windows import WindowFunction
 from argosy.sql.planner.binding.rules import rules_of

@@ -107,7 +107,7 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
 
 def _in_session_zone(context: SchemaContext, old: Column, new: Column) -> Value:
     """Return a constant default in the new type if its conversion depends on the time zone, and otherwise None."""
-    from argosy.sql.functions.postgres.conversions import find_conversion
+    from argosy.sql.functions.pg_library.conversions import find_conversion
 
     conversion, value = find_conversion(pg_type_of(old), pg_type_of(new)), column_default(old).value
     if conversion is None or conversion.function is None or not conversion.zoned or value is None:

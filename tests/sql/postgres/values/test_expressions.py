@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.functions.postgres import patterns
+from argosy.sql.functions.pg_library import patterns
 
 
 def outcome(pg, query):

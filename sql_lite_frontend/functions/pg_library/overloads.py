@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
-from argosy.sql.functions.postgres.conversions import is_implicit
+from argosy.sql.functions.pg_library.conversions import is_implicit
 from argosy.sql.functions.registry import Overload
 
 ANY = named_type("any")  # An argument of this type is passed as it is.

@@ -14,8 +14,8 @@ from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.limits import check_length, check_text_length
-from argosy.sql.functions.postgres.arithmetic import divide_numeric, scale_of
-from argosy.sql.functions.postgres.mathematics import round_numeric
+from argosy.sql.functions.pg_library.arithmetic import divide_numeric, scale_of
+from argosy.sql.functions.pg_library.mathematics import round_numeric
 from argosy.sql.functions.statistics import PERCENTILES
 
 FRACTIONS_MAX = 101  # Each one takes a pass over the group.

@@ -12,9 +12,9 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats.dates import find_zone, from_local, out_of_range, read_interval, to_local
 from argosy.sql.functions.library import templates, times
 from argosy.sql.functions.library.time_input import read_time
-from argosy.sql.functions.postgres.arithmetic import division_by_zero
-from argosy.sql.functions.postgres.shared import restated, share, shared
-from argosy.sql.functions.postgres.templates import roman
+from argosy.sql.functions.pg_library.arithmetic import division_by_zero
+from argosy.sql.functions.pg_library.shared import restated, share, shared
+from argosy.sql.functions.pg_library.templates import roman
 from argosy.sql.functions.registry import Context, Function, in_postgres
 
 OVERFLOW = "22008"

@@ -14,7 +14,7 @@ from argosy.sql.base.floats import NAN, canonical_float
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions import environment as sources
-from argosy.sql.functions.postgres.arithmetic import (
+from argosy.sql.functions.pg_library.arithmetic import (
     OPERATORS,
     SIGNIFICANT_DIGITS,
     check_float,

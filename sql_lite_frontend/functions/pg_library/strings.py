@@ -13,7 +13,7 @@ from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.values import ilike, like
 from argosy.sql.functions import scalar
 from argosy.sql.functions.limits import check_length, check_text_length
-from argosy.sql.functions.postgres.shared import restated, share, shared
+from argosy.sql.functions.pg_library.shared import restated, share, shared
 from argosy.sql.functions.registry import Function, in_postgres
 
 _FORMAT_FIELD = re.compile(r"%(?:([0-9]{1,9})\$)?(-*)(?:([0-9]{1,9})|(\*)(?:([0-9]{1,9})\$)?)?(.?)", re.DOTALL)

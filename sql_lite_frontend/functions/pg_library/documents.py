@@ -19,7 +19,7 @@ from argosy.sql.base.types import JSON_TYPES, Type, Typed, TypeInfo
 from argosy.sql.functions.library import json_paths, json_values
 from argosy.sql.functions.library.json_paths import MISSING, TextStep
 from argosy.sql.functions.limits import check_length, check_text_length
-from argosy.sql.functions.postgres.shared import shared
+from argosy.sql.functions.pg_library.shared import shared
 from argosy.sql.functions.registry import Function, in_postgres
 
 

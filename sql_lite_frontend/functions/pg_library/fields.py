@@ -13,7 +13,7 @@ from argosy.sql.base.temporal import time_to_micros, to_timestamp
 from argosy.sql.base.text_formats.dates import find_zone, from_local, out_of_range, to_local
 from argosy.sql.base.values import DECIMAL_CONTEXT, timestamp_to_micros
 from argosy.sql.functions import date_time
-from argosy.sql.functions.postgres.arithmetic import divide_numeric
+from argosy.sql.functions.pg_library.arithmetic import divide_numeric
 from argosy.sql.functions.registry import Context, Function, in_postgres
 
 JULIAN_OFFSET = 1_721_425  # the Julian day of the ordinal 0

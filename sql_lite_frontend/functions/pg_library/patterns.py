@@ -13,7 +13,7 @@ from typing import Any
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.limits import check_length
-from argosy.sql.functions.postgres.greediness import (
+from argosy.sql.functions.pg_library.greediness import (
     BRACKETS,
     TOKEN,
     ShortestMatcher,

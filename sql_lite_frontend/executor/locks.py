@@ -6,7 +6,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.catalog import Table
-from argosy.sql.storage.key_encoding import table_lock_key
+from argosy.sql.storage.key_encoding import ENUMS_PREFIX, SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, table_lock_key
 from argosy.sql.storage.unpublished.transaction import as_loading, published
 from argosy.txn.client.locks.held import Acquired, locks_of
 from argosy.txn.client.transaction import KvTransaction
@@ -29,6 +29,7 @@ TABLE_MODES: Final = {
     "exclusive": modes.PREFIX_EXCLUSIVE,
     "access exclusive": modes.PREFIX_EXCLUSIVE,
 }
+DESCRIPTOR_PREFIXES: Final = (TABLES_PREFIX, VIEWS_PREFIX, SEQUENCES_PREFIX, ENUMS_PREFIX)
 
 
 class StaleSnapshot(Exception):
@@ -82,6 +83,19 @@ def lock_table(transaction: KvTransaction, table: Table, mode: int, wait: bool, 
     if may_write and modes.conflicts(mode) & mode:
         yield from lock_current(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)
     if is_new:
+        raise StaleSnapshot
+
+
+def lock_written_descriptors(transaction: KvTransaction) -> Coro[None]:
+    """Lock the descriptors that were written since the newest savepoint. Raises StaleSnapshot if one has changed.
+
+    Two schema changes then follow each other if they create the same name, or rewrite a view over both of their tables.
+    """
+    inner = published(transaction)
+    savepoint, prefixes = inner.state.savepoint, tuple(map(inner.range_key, DESCRIPTOR_PREFIXES))
+    assert savepoint is not None, "a schema change runs inside a savepoint"
+    keys = sorted(key for key in savepoint.changed_keys() if key.startswith(prefixes))
+    if keys and (yield from locks_of(inner).acquire(keys, modes.UPDATE)).is_stale:
         raise StaleSnapshot
 
 

@@ -23,6 +23,7 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
     attempt = transaction.state
     state.start_statement()
     first_position = position = 0 if attempt.locks is None else attempt.locks.position
+    search_count = len(state.catalog.searches)
     while True:
         if attempt.is_read_committed:
             next_snapshot(transaction)
@@ -44,6 +45,7 @@ def run_statement(body: Callable[[TransactionState], Coro[T]], state: Transactio
         while len(attempt.reads) > key_count:  # No one has seen what this run has read.
             attempt.reads.popitem()
         attempt.spans = spans[:span_count]
+        del state.catalog.searches[search_count:]
         if table is not None:
             yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)
             assert attempt.locks is not None, "the transaction has just asked for a lock"

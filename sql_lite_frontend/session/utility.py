@@ -10,7 +10,14 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import SessionCalls
-from argosy.sql.executor.locks import TABLE_MODES, StaleSnapshot, is_lockable, lock_storage, lock_table
+from argosy.sql.executor.locks import (
+    TABLE_MODES,
+    StaleSnapshot,
+    is_lockable,
+    lock_storage,
+    lock_table,
+    lock_written_descriptors,
+)
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
@@ -81,6 +88,7 @@ def execute_utility(
     count = yield from change_schema(parsed, params, context)
     if state.is_read_committed:
         yield from _wait_for_writers(context)
+        yield from lock_written_descriptors(context.transaction)
         if isinstance(parsed.statement, CreateTableAs):  # Its query is the user's own.
             state.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
     return Result((), count)

@@ -38,14 +38,16 @@ class CatalogDependency(Revalidation):
 
     1. `_version` is the committed catalog version at the snapshot `_ts`. The attempt has used no descriptor that
        differs from those of that version, except for its own changes.
-    2. `queries` holds reads of the catalog whose results must not change, by a name that avoids repeats. Those that
-       follow from the schemas in `_used` are added only when the version has changed.
+    2. `searches` and `queries` hold reads of the catalog whose results must not change. The first are those of
+       `find_in_catalog`. The others follow from the schemas in `_used`, are added only when the version has changed,
+       and have a name that avoids repeats.
     3. A version that the attempt has written itself names a cached schema. It is `_outdated` once another transaction
        has changed the catalog, and must then neither be used nor be committed.
     """
 
     def __init__(self, schemas: SchemaCache, version_key: bytes) -> None:
         self.key = SQL_SPACE + version_key
+        self.searches: list[CatalogQuery] = []
         self.queries: dict[object, CatalogQuery] = {}
         self.recheck_constraints: Callable[[], Coro[None]] | None = None
         self._schemas = schemas
@@ -78,7 +80,7 @@ class CatalogDependency(Revalidation):
         if self._ts and version != self._version:
             self._add_queries(transaction, earlier)
             snapshots = [transaction.database.read_at(each) for each in (self._ts, state.start_ts)]
-            for query in self.queries.values():
+            for query in (*self.searches, *self.queries.values()):
                 before, after = yield from Gather(tuple(map(query, snapshots)))
                 if before != after:
                     raise conflict_error(self.key)
@@ -138,7 +140,7 @@ def find_in_catalog(
 
     dependency = published(transaction).state.revalidation
     assert isinstance(dependency, CatalogDependency), "only a statement searches the catalog"
-    dependency.queries[search] = search
+    dependency.searches.append(search)
     return search(transaction)
 
 

@@ -28,6 +28,10 @@ class Savepoint:
             if key not in undo_log:
                 undo_log[key] = writes.get(key, _ABSENT)
 
+    def changed_keys(self) -> list[bytes]:
+        """Return the keys that were written since the savepoint, except for those of later savepoints."""
+        return list(self._undo_log)
+
     def merge_into_parent(self) -> None:
         """Pass the recorded changes on, so that restoring the parent undoes them too."""
         if self.parent is not None:

@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test test-long stress soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo test test-long stress soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -28,6 +28,7 @@ help:
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL with a real PostgreSQL (1 minute). Options: SEED=, COUNT=, DURATION=."
+	@echo "make test-apps      Install Django, Optuna, dbt and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
 $(READY): pyproject.toml
@@ -58,6 +59,11 @@ test-postgres: $(READY)
 # This needs them too. ONLY= names the start of the cases to run, and ROWS= replaces the million.
 stress: $(READY)
 	$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)')
+
+# The first run downloads the applications into APPS. That is not under build/, which `make compiled` removes.
+APPS ?= $(VENV)/apps
+test-apps: $(READY)
+	$(BIN)/python -m tests.apps --directory '$(APPS)' $(if $(ONLY),--only '$(ONLY)')
 
 MINUTES ?= 10
 soak: $(READY)

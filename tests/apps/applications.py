@@ -1,0 +1,48 @@
+"""The checks, and what each needs."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.apps.environments import Environment
+
+PSYCOPG = ("psycopg[binary]==3.3.11", "psycopg2-binary==2.9.13")
+LIBRARIES = Environment(
+    "libraries", (*PSYCOPG, "sqlalchemy==2.1.10", "optuna==5.1.0", "celery==5.7.0", "django==5.2.20")
+)
+DBT = Environment("dbt", (*PSYCOPG, "dbt-core==1.10.23", "dbt-postgres==1.11.0"))
+AIRFLOW = Environment(
+    "airflow", (*PSYCOPG, "asyncpg==0.32.0", "apache-airflow-core==3.3.2", "apache-airflow-providers-postgres==7.1.1")
+)
+NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8"), is_node=True)
+
+
+@dataclass(frozen=True)
+class Application:
+    """One check. `programs` are those that the user must install; each is also the key of `INSTALL_HINTS`."""
+
+    name: str
+    file: str
+    environment: Environment
+    programs: tuple[str, ...] = ()
+
+    @property
+    def path(self) -> Path:
+        return Path(__file__).parent / "checks" / self.file
+
+
+INSTALL_HINTS = {
+    "node": "install Node.js 20 or later, for example with `apt-get install nodejs npm` or `brew install node`",
+    "npm": "install it with `apt-get install npm` or `brew install node`",
+    "sysbench": "install it with `apt-get install sysbench` or `brew install sysbench`",
+}
+APPLICATIONS = (
+    Application("psycopg", "psycopg_locks.py", LIBRARIES),
+    Application("optuna", "optuna_study.py", LIBRARIES),
+    Application("celery", "celery_queue.py", LIBRARIES),
+    Application("django", "django_orm.py", LIBRARIES),
+    Application("knex", "knex_locks.js", NODE, ("node", "npm")),
+    Application("sequelize", "sequelize_locks.js", NODE, ("node", "npm")),
+    Application("sysbench", "sysbench_load.py", LIBRARIES, ("sysbench",)),
+    Application("dbt", "dbt_build.py", DBT),
+    Application("airflow", "airflow_setup.py", AIRFLOW),
+)

@@ -40,8 +40,9 @@ class Transactions(Session):
     1. An open transaction is `explicit` after BEGIN. Otherwise it is implicit, and ends at the next Sync.
     2. `in_error` is true after any error in an explicit transaction. `failed` also means that no savepoint can help.
     3. `is_fresh` is true until the transaction has produced a result. Until then it can begin again unnoticed.
-    4. `committing` is true from the start of a commit until it has failed or the next statement starts. The coroutine
-       must not be closed then, because the client would be told that a committed transaction was cancelled.
+    4. `committing` is true from the start of a commit until it has failed or the next statement starts, except while
+       it waits for a lock. The coroutine must not be closed then, because the client would be told that a committed
+       transaction was cancelled.
     5. `_conflict` holds an attempt that was just aborted. It moves to `_reported` if the client gets the error.
        `_retries` holds the transaction's priority and its places in the queues of contended keys, which serve the next
        attempt whether the gateway or the client makes it.
@@ -54,6 +55,7 @@ class Transactions(Session):
         self.session_state = self._settings = settings
         self._locks = settings.locks
         self.explicit = self.in_error = self.committing = False
+        self.session_state.locker.on_commit_wait = self._on_commit_wait
         self.is_fresh = True
         self.interruption: SqlError | None = None
         self._retries: RetryLoop | None = None
@@ -258,6 +260,11 @@ class Transactions(Session):
             yield from self._locks.fence(transaction)
         self.check_interruption()
         self.committing = transaction.has_writes
+
+    def _on_commit_wait(self, is_waiting: bool) -> None:
+        """Let a commit be cancelled while it waits for a lock, also by a request that came during its last attempt."""
+        self.committing = not is_waiting
+        self.check_interruption()
 
     def _after_commit(self, pending: PendingWork) -> Coro[None]:
         if pending.backfill is not None:  # It can be cancelled, and the same statement resumes it.

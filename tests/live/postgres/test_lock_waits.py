@@ -27,10 +27,10 @@ class Contention:
         query = "SELECT pid, granted FROM pg_locks WHERE relation = 'contended'::regclass AND locktype = 'tuple'"
         return set(self.observer.execute(query))
 
-    def start_waiting(self):
-        """Return the future of the waiter's increment, once that is in the queue."""
+    def start_waiting(self, statement=INCREMENT):
+        """Return the future of the waiter's statement, once that is in the queue."""
         pid = self.waiter.info.backend_pid
-        future = self._pool.submit(lambda: self.waiter.execute(INCREMENT).fetchone()[0])
+        future = self._pool.submit(lambda: self.waiter.execute(statement).fetchone()[0])
         wait_for("the waiter to queue", lambda: (pid, False) in self.locks())
         return future
 
@@ -84,6 +84,27 @@ def test_statement_timeout_ends_a_wait_inside_a_savepoint(row):
     assert row.observer.execute("SELECT n FROM contended FOR UPDATE NOWAIT").fetchall() == [(10,)]
     row.waiter.execute("COMMIT")
     assert row.observer.execute("SELECT n FROM contended ORDER BY id").fetchall() == [(10,), (0,)]
+
+
+@pytest.mark.parametrize("statement", [INCREMENT, "COMMIT"])
+def test_serializable_commit_that_waits_can_be_cancelled(row, statement):
+    row.waiter.execute("SET default_transaction_isolation = serializable")
+    if statement == "COMMIT":
+        row.waiter.execute(f"BEGIN; {INCREMENT}")
+    waiting = row.start_waiting(statement)
+    row.waiter.cancel_safe()
+    with pytest.raises(psycopg.errors.QueryCanceled, match="user request"):
+        waiting.result(START_SECONDS_MAX)
+    assert row.waiter.info.transaction_status == psycopg.pq.TransactionStatus.IDLE
+    row.assert_waiter_has_left()
+
+
+def test_statement_timeout_that_expires_before_a_commit_waits_is_not_lost(row):
+    row.waiter.execute("SET default_transaction_isolation = serializable")
+    row.waiter.execute(f"BEGIN; {INCREMENT}")
+    with pytest.raises(psycopg.errors.QueryCanceled, match="statement timeout"):
+        row.waiter.execute("SET LOCAL statement_timeout = 1; COMMIT")
+    row.assert_waiter_has_left()
 
 
 def test_waiter_that_disconnects_leaves_the_queue(row):

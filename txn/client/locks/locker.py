@@ -1,5 +1,6 @@
 """A session's identity among the lock holders, and its rules for waiting (rules N3 and N6)."""
 
+from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING, Final
 
@@ -27,6 +28,8 @@ class Locker:
        keep other writers out. Any other gives up after `patience` seconds and goes on without the lock, and its locks
        delay other writers only briefly.
     2. `attempts` holds the attempts that may still have locks in the cluster.
+    3. `on_commit_wait` is called with True before a commit waits for a lock, and with False when it goes on. Nothing is
+       written in between, so the commit may be closed then, and the first call may raise an ArgosyError to end it.
     """
 
     def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:
@@ -35,6 +38,7 @@ class Locker:
         self.timeout = inf
         self.patience = PATIENCE_SECONDS
         self.attempts: list[HeldLocks] = []
+        self.on_commit_wait: Callable[[bool], None] = _ignore
         secret = b"".join([int(database.router.rng() * (1 << 32)).to_bytes(4, "big") for _ in range(2)])
         self._session_id = process_id.to_bytes(PROCESS_ID_BYTES, "big") + secret
         self._count = 0
@@ -68,6 +72,10 @@ class Locker:
         report = ReportWait(self.owner_id(0), wait_id, blockers[:BLOCKERS_MAX])
         reply = yield from self.database.router.call_pd(report, RPC_TIMEOUT_SECONDS)
         return tuple([process_id_of(each) for each in reply.cycle]) if type(reply) is Deadlocked else ()
+
+
+def _ignore(is_waiting: bool) -> None:
+    pass
 
 
 def process_id_of(party: bytes) -> int:

@@ -90,11 +90,16 @@ def _purge_batch(
 ) -> Callable[[KvTransaction], Coro[tuple[int, bytes | None]]]:
     """Return a transaction body that deletes one batch of rows and returns their number and the resume key.
 
-    Resuming from that key avoids scanning over the rows that were already deleted.
+    Resuming from that key avoids scanning over the rows that were already deleted. A retry that finds that another
+    session has deleted the batch leaves the rest to that session, because the two would conflict on every batch.
     """
+    first_rows: list[object] = []
 
     def remove(transaction: KvTransaction) -> Coro[tuple[int, bytes | None]]:
         page = yield from transaction.scan_page(start, prefix_end(prefix), PURGE_BATCH_ROWS)
+        first_rows.append(page.rows[:1])
+        if first_rows[-1] != first_rows[0]:
+            return 0, None
         for key, _ in page.rows:
             transaction.delete(key)
         if page.resume_key is None:

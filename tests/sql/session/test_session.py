@@ -132,6 +132,24 @@ def test_failed_statement_discards_its_follow_up_work(table, monkeypatch, later)
     assert table.verify_indexes("t") == {}
 
 
+def test_drop_leaves_the_purge_to_a_session_that_has_deleted_its_batch(table, monkeypatch):
+    table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")
+    database, original = table.engine.database, KvTransaction.scan_page
+
+    def overtaken_scan_page(self, start, *args):
+        page = yield from original(self, start, *args)
+        if start.startswith(b"\x21") and len(page.rows) == 3:
+            yield from database.delete(page.rows[0][0])
+        return page
+
+    monkeypatch.setattr(KvTransaction, "scan_page", overtaken_scan_page)
+    table("DROP TABLE t")
+    assert len(table._run(database.scan(b"\x21"))) == 2
+    table("CREATE TABLE u (k INTEGER PRIMARY KEY)")
+    table("DROP TABLE u")
+    assert not table._run(database.scan(b"\x21"))
+
+
 def test_drop_table_deletes_its_rows_in_batches(table, monkeypatch):
     monkeypatch.setattr("argosy.sql.statements.table.PURGE_BATCH_ROWS", 2)
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd'), (5, 'e')")

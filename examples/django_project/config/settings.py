@@ -9,6 +9,7 @@ DATABASES = {
         "PORT": os.environ.get("PGPORT", "4680"),
         "NAME": os.environ.get("PGDATABASE", "argosy"),
         "USER": os.environ.get("PGUSER", "argosy"),
+        "OPTIONS": {"options": "-c default_transaction_isolation=serializable"},
     }
 }
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"

@@ -91,7 +91,7 @@ def test_concurrent_inserts_of_same_value_abort_one_transaction(table):
     table("COMMIT")
     aborted = expect_error(other, "COMMIT")
     assert aborted.state == "40001"
-    assert "a concurrent transaction changed a row" in str(aborted), "the error must not show the encoded key"
+    assert "changed row (a) = (99) of table t" in str(aborted), "the error must not show the encoded key"
     assert expect_error(other, "INSERT INTO t (k, a) VALUES (6, 99)").state == "23505"
 
 

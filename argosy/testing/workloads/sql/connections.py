@@ -22,6 +22,8 @@ TRANSIENT_STATES = ("08006", "40001", "40003", "40P01", "53100", "55P03")
 class SimulatedSession(PostgresSession):
     """A session that lets a workload reach below SQL."""
 
+    has_lost_locks = False
+
     @property
     def database(self) -> KvDatabase:
         """The SQL keyspace, through the session's client."""
@@ -34,6 +36,7 @@ class SimulatedSession(PostgresSession):
         if locks is not None:
             prefixes = {key: None for key, modes in locks.wanted.items() if modes & PREFIX_MODES}
             yield from unlock(self.database.router, locks.owner_id, list(locks.wanted), prefixes, None)
+            self.has_lost_locks = True
         return locks is not None
 
 

@@ -20,7 +20,7 @@ from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways,
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted
 
-ACCOUNTS, PARENTS, TAGS = 5, 4, 6
+ACCOUNTS, PARENTS, TAGS = 5, 2, 4
 SCHEMA = f"""
 CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance int);
 CREATE TABLE IF NOT EXISTS events (id int PRIMARY KEY, kind text, subject int, amount int);
@@ -62,7 +62,7 @@ RULES = {
 CONSTRAINT_STATES = ("23503", "23505")
 INTERRUPTED_CHANGE_STATE = "55000"
 PAUSE_SECONDS = (0.0, 0.0, 0.01, 0.05)  # before a statement
-LOSS_SECONDS = 0.2  # between the loss of a transaction's locks and its next statement
+LOSS_SECONDS = 0.5  # between the loss of a transaction's locks and its next statement
 
 Work = Callable[[SimulatedSession], Coro[None]]
 
@@ -137,6 +137,8 @@ class RowLockWorkload(RecipeWorkload):
             raise
         finally:
             del self._events[session]
+        if session.has_lost_locks:  # A later write could hide the damage.
+            yield from self._check_rules(session)
 
     def _record(self, session: SimulatedSession, kind: str, subject: int, amount: int) -> Coro[None]:
         self._events[session].append(event := self.next_unique_id())

@@ -114,7 +114,9 @@ class WriteBuffer:
         removed = [key for key in deletes if key not in puts and key.startswith(unique)]
         added = [key for key in self.must_be_absent if key not in deletes]
         rows = [key for key in puts if key.startswith(unique[0])]
-        keys = sorted({*removed, *added, *rows, *self.conditional_deletes})
+        # As in PostgreSQL, a statement holds no new key while it waits for a row.
+        stored_rows = sorted({key for key in (*removed, *rows) if key.startswith(unique[0])}.difference(added))
+        keys = [*stored_rows, *sorted({*removed, *added, *self.conditional_deletes}.difference(stored_rows))]
         if keys:
             exists = (yield from lock_current(transaction, table, keys, UPDATE if removed else NO_KEY_UPDATE)).exists
             unwritten = (key for key in added if inner.range_key(key) not in inner.state.writes)

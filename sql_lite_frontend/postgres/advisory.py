@@ -23,16 +23,17 @@ class _Hold:
     """A lock that the session holds or waits for.
 
     `counts` has the number of times that it took it for the session: exclusive ones first, then shared ones. An
-    exclusive hold also serves for shared requests, and stays exclusive until all are undone.
+    exclusive hold also serves for shared requests, and stays exclusive until all are undone. `depth` is the number of
+    savepoints under which the transaction holds the lock, or None if it does not.
     """
 
     contender: Contender
     counts: list[int] = field(default_factory=lambda: [0, 0])
-    for_transaction: bool = False
+    depth: int | None = None
 
     @property
     def is_wanted(self) -> bool:
-        return self.for_transaction or any(self.counts)
+        return self.depth is not None or any(self.counts)
 
 
 class AdvisoryLocks:
@@ -48,8 +49,8 @@ class AdvisoryLocks:
         self.holds: dict[tuple[Key, bool], _Hold] = {}
         self.version = 0
 
-    def acquire(self, key: Key, is_shared: bool, for_transaction: bool, wait: bool, timeout: float) -> Coro[bool]:
-        """Take a lock for the transaction, or else for the session. A `timeout` of 0 means no limit.
+    def acquire(self, key: Key, is_shared: bool, depth: int | None, wait: bool, timeout: float) -> Coro[bool]:
+        """Take a lock for a transaction with `depth` savepoints, or for the session. A `timeout` of 0 means no limit.
 
         Returns False if it is taken and the caller does not `wait`. Raises 40P01, and 55P03 after the timeout and for a
         lock that the session has lost. Taking that again would hide that another session may have had it meanwhile.
@@ -69,18 +70,18 @@ class AdvisoryLocks:
         if not (is_new and hold.contender.held) and not (yield from hold.contender.confirm()):
             raise lock_lost(LockLost(f"{hold.contender.description} is no longer held"))
         self.version += 1
-        hold.counts[is_shared] += not for_transaction
-        hold.for_transaction |= for_transaction
+        hold.counts[is_shared] += depth is None
+        hold.depth = depth if hold.depth is None else hold.depth
         return True
 
     def _new_contender(self, key: Key, is_shared: bool) -> Contender:
         locker, numbers = self._locker, ",".join(map(str, key))
         sharing, wait_id = Sharing(is_shared, locker.party), locker.next_number()
 
-        def find_deadlock(value: bytes) -> Coro[None]:
-            blocker = Sharing.decode(value).party
+        def find_deadlock(values: list[bytes]) -> Coro[None]:
+            blockers = tuple([party for each in values if len(party := Sharing.decode(each).party) == PARTY_BYTES])
             with suppress(ClusterTooOld):
-                if len(blocker) == PARTY_BYTES and (cycle := (yield from locker.find_deadlock(wait_id, (blocker,)))):
+                if blockers and (cycle := (yield from locker.find_deadlock(wait_id, blockers))):
                     raise deadlock_error(f"advisory lock {numbers}", cycle)
 
         contender = Contender(locker.database, LOCK, self._prefix + numbers, value=sharing.encode())
@@ -107,10 +108,16 @@ class AdvisoryLocks:
         yield from self.release_unused()
         return True
 
-    def end_transaction(self) -> None:
-        """Mark the locks of the transaction for `release_unused`."""
+    def end_transaction(self, depth: int = 0) -> None:
+        """Mark the locks that the transaction took under at least `depth` savepoints for `release_unused`."""
         for hold in self.holds.values():
-            hold.for_transaction = False
+            if hold.depth is not None and hold.depth >= depth:
+                hold.depth = None
+
+    def keep_savepoints(self, depth: int) -> None:
+        """Pass the locks of released savepoints on to the `depth` savepoints that remain."""
+        for hold in self.holds.values():
+            hold.depth = hold.depth and min(hold.depth, depth)
 
     def release_unused(self) -> Coro[None]:
         """Remove the locks that the session no longer wants. An interruption does not stop their removal."""

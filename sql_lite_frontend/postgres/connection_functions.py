@@ -87,5 +87,6 @@ class PostgresCalls:
                 self._session.warn(f"you don't own a lock of type {'ShareLock' if is_shared else 'ExclusiveLock'}")
         else:
             timeout = seconds_of(state.setting("lock_timeout"))
-            result = yield from locks.acquire(key, is_shared, "xact" in name, "try" not in name, timeout)
+            depth = len(state.savepoints) if "xact" in name else None
+            result = yield from locks.acquire(key, is_shared, depth, "try" not in name, timeout)
         self._results.setdefault((name, key), []).append(result)

@@ -187,8 +187,7 @@ class Transactions(Session):
             self.in_error = True
             if (state := self.state) is not None:  # As in PostgreSQL, others need not wait for the client's ROLLBACK.
                 state.give_up_locks(state.savepoints[-1].writes.lock_position if state.savepoints else 0)
-                if not state.savepoints:
-                    self._locks.end_transaction()
+                self._locks.end_transaction(len(state.savepoints))
         else:
             self.rollback()
 
@@ -228,6 +227,10 @@ class Transactions(Session):
             missing = f'savepoint "{statement.name}" does not exist' if error.state == "3B001" else ""
             raise error.for_postgres(missing) from None
         self.in_error = False
+        if isinstance(statement, ast.RollbackTo):
+            self._locks.end_transaction(self.savepoint_count)
+            yield from self._locks.release_unused()
+        self._locks.keep_savepoints(self.savepoint_count)
 
     def commit(self) -> Coro[None]:
         """Commit the open transaction. It has ended even if this raises SqlError."""

@@ -51,7 +51,7 @@ class Contender:
     must abandon `entry`.
 
     Before `acquire`, a caller may replace `waits_for`, which tells from its value whether an older entry counts. It may
-    also set `on_wait`, which gets the value of the last such entry twice a second, and can end the wait by raising.
+    also set `on_wait`, which gets the values of all such entries twice a second, and can end the wait by raising.
     """
 
     def __init__(
@@ -67,7 +67,7 @@ class Contender:
         self.description = f"{kind} {name!r}"
         self.token = 0
         self.waits_for: Callable[[bytes], bool] = lambda value: True
-        self.on_wait: Callable[[bytes], Coro[None]] | None = None
+        self.on_wait: Callable[[list[bytes]], Coro[None]] | None = None
         self._router = database.router
         self._permits = permits
         self._value = check_entry_value(value, "a candidate's value is")
@@ -142,7 +142,7 @@ class Contender:
             )
             changed = yield from view.follow(wait, predecessor)
             if self.on_wait is not None and not changed:
-                yield from self.on_wait(view.rows[ahead[-1]][0][ENTRY_HEADER.size :])
+                yield from self.on_wait([view.rows[key][0][ENTRY_HEADER.size :] for key in self._keys_ahead(view)])
             ahead = self._keys_ahead(view)
             if self.entry.lease_remaining() <= 0 or (changed and predecessor is not None and ahead):
                 yield from view.narrow([*ahead, self.entry.key], deadline)

@@ -6,13 +6,13 @@ the rows that caused the check in the meantime.
 """
 
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
-from argosy.sql.executor.locks import locks_writes, reading_after_locks
+from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.references.actions import compile_action
 from argosy.sql.executor.references.links import Link, RowSink, Value, read_rows, scan_table, table_links
 from argosy.sql.executor.references.uniqueness import UniqueCheck, check_again, check_written
@@ -20,9 +20,11 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.write_buffer import RowChanges, WriteBuffer
 from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import tuple_getter
+from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import KEY_SHARE
 from argosy.txn.protocol.errors import Aborted
 
 # A cascade down a tree reads the same table once per level. Without an index, it builds one in memory after this many.
@@ -102,7 +104,7 @@ class Enforcer:
         if self._state.is_read_committed:  # If the parent's lock is lost, a child can appear before the commit.
             self._state.rechecks.append(Check(link, list(removed), from_parent=True))
         if action == "restrict" and self._state.setting("defer_foreign_keys") == "off":
-            yield from link.read_children(removed, transaction, _refuse(link, from_parent=True))
+            yield from _refuse_children(link, removed, transaction, from_parent=True)
             return None
         if action not in ("cascade", "set null"):  # A default can be the very value that was removed.
             self._add_check(link, list(removed), from_parent=True)
@@ -182,13 +184,26 @@ def _removed_values(link: Link, changes: Iterable[RowChanges], deleted: bool) ->
     return removed
 
 
-def _refuse(link: Link, from_parent: bool) -> RowSink:
-    """Return a sink that raises 23503 for the first child."""
+def _refuse_children(
+    link: Link, values: Collection[Value], transaction: KvTransaction, from_parent: bool
+) -> Coro[None]:
+    """Raise 23503 if a child has one of `values`. READ COMMITTED first waits for a transaction that is deleting it."""
+    child, key_values = link.child, tuple_getter(link.child.primary_key)
+    found, locked = list[bytes](), set[bytes]()
 
     def refuse(rows: Rows) -> None:
+        found.append(child.prefix + encode_tuple(key_values(rows[0])))
         raise (link.still_referenced if from_parent else link.missing_parent)(link.value_of(rows[0]))
 
-    return refuse
+    while True:
+        try:
+            with reading_after_locks(transaction):
+                return (yield from link.read_children(values, transaction, refuse))
+        except SqlError:
+            if not (found and from_parent and locks_writes(transaction, child)) or found[-1] in locked:
+                raise
+        locked.add(found[-1])
+        yield from lock_keys(transaction, child, found[-1:], KEY_SHARE)
 
 
 def _run_checks(checks: Iterable[Check], state: TransactionState) -> Coro[None]:
@@ -202,8 +217,7 @@ def _run_checks(checks: Iterable[Check], state: TransactionState) -> Coro[None]:
         if state.is_read_committed and not lock:  # A load of unpublished storage may have too many parents to lock.
             state.kept_reads = ALL_KEYS
         if orphaned := (yield from link.without_parent(list(distinct), transaction, lock)):
-            with reading_after_locks(transaction):
-                yield from link.read_children(orphaned, transaction, _refuse(link, from_parent and bool(link.parent)))
+            yield from _refuse_children(link, orphaned, transaction, from_parent and bool(link.parent))
 
 
 def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool) -> Coro[None]:

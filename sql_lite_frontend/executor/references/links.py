@@ -88,6 +88,14 @@ def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed:
     return encode
 
 
+def _primary_key_decoder(table: Table, index: Index | None) -> RowDecoder:
+    """Return the decoder of the primary keys in the entries of an index."""
+    assert index is not None, "only index entries hold keys"
+    fields, stored = table_fields(table), table.stored_columns(index)
+    key_fields = [replace(fields[each], position=stored.index(each)) for each in table.primary_key]
+    return compile_decoder(entry_layout(table, index), key_fields, None)
+
+
 class Link:
     """A foreign key under one catalog version.
 
@@ -102,7 +110,8 @@ class Link:
         self.parent_positions: tuple[int, ...] = ()
         self.problem: SqlError | None = None
         self._parent_key: KeyEncoder | None = None
-        self._is_primary, self._is_mixed = True, False
+        self._parent_index: Index | None = None  # It is set unless the link references the primary key.
+        self._is_mixed = False
         if parent is not None:
             try:
                 self.parent_positions, index = referenced_key(child, key, parent)
@@ -112,7 +121,7 @@ class Link:
                 pairs = zip(self.positions, self.parent_positions, strict=True)
                 self._is_mixed = any(child.columns[own].type is not parent.columns[other].type for own, other in pairs)
                 self._parent_key = _key_encoder(parent, index, self.parent_positions, self._is_mixed)
-                self._is_primary = index.is_primary
+                self._parent_index = None if index.is_primary else index
 
     def values_to_check(self, values: Iterable[Value]) -> list[Value]:
         """Return the distinct values that need a parent: those without NULL. Raises 23503 against MATCH FULL."""
@@ -168,9 +177,10 @@ class Link:
         if self._parent_key is None:
             return list(values)
         keys = {
-            value: key if self._is_primary else stored_key(key)
+            value: key if self._parent_index is None else stored_key(key)
             for value in values
-            if (key := self._parent_key(value)) is not None and not (self._is_primary and is_key_too_long(key))
+            if (key := self._parent_key(value)) is not None
+            and not (self._parent_index is None and is_key_too_long(key))
         }
         exists = (yield from self._lock_parents(keys.values(), transaction)) if lock else {}
         if unknown := [key for key in keys.values() if key not in exists]:
@@ -185,8 +195,18 @@ class Link:
         unwritten = sorted({key for key in keys if inner.range_key(key) not in inner.state.writes})
         if self.parent is None or not unwritten or not locks_writes(transaction, self.parent):
             return {}
+        if self._parent_index is not None:  # FOR UPDATE locks only the row, and a writer locks that before its entries.
+            entries = yield from read_rows(unwritten, transaction)
+            rows = [self.parent.prefix + encode_tuple(each) for each in self._decode_parent_keys(entries, ())]
+            rows = sorted([key for key in rows if inner.range_key(key) not in inner.state.writes])
+            yield from lock_keys(transaction, self.parent, rows, KEY_SHARE)
         exists = (yield from lock_keys(transaction, self.parent, unwritten, KEY_SHARE)).exists
         return {key[1:]: each for key, each in exists.items()}
+
+    @cached_property
+    def _decode_parent_keys(self) -> RowDecoder:
+        assert self.parent is not None, "the link has a parent"
+        return _primary_key_decoder(self.parent, self._parent_index)
 
     # -- Children ----------------------------------------------------------------------------------------------------
 
@@ -203,11 +223,7 @@ class Link:
 
     @cached_property
     def _decode_child_keys(self) -> RowDecoder:
-        index, fields = self.child_index, table_fields(self.child)
-        assert index is not None, "only index entries hold keys"
-        stored = self.child.stored_columns(index)
-        key_fields = [replace(fields[each], position=stored.index(each)) for each in self.child.primary_key]
-        return compile_decoder(entry_layout(self.child, index), key_fields, None)
+        return _primary_key_decoder(self.child, self.child_index)
 
     def read_children(self, values: Collection[Value], transaction: KvTransaction, sink: RowSink) -> Coro[None]:
         """Pass the children that have one of `values` to `sink`, in batches. Without an index, this reads all rows."""

@@ -5,4 +5,5 @@ expressions.py  typed expressions
 queries.py      queries
 scenario.py     one seed's schema, writes, transactions and schema changes
 comparison.py   the answers of both servers, and the documented differences between them
+locks/          the same for concurrent connections, with a command line of its own
 """

@@ -5,12 +5,18 @@ SQLSTATE or `waits`, and it is not checked if it is left out. A line without a s
 the statement that was waiting.
 """
 
+from dataclasses import replace
+from unittest.mock import patch
+
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.session.sources import simulated_sources
 from argosy.sql.storage.login_settings import LoginSettings
+from argosy.testing.controls import ReadyCluster
+from argosy.testing.runner import simulation
+from argosy.testing.sim.network import LAN
 from tests.sql.support.postgres_client import simple_query
 
 WAITS = "waits"
@@ -28,11 +34,18 @@ def read_scripts(path):
     return path.read_text().strip().split("\n\n")
 
 
+def steady_cluster():
+    """Return a simulated node whose network has no delays that could be taken for a wait."""
+    with patch.object(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0)):
+        return ReadyCluster(1, 1)
+
+
+def format_rows(rows):
+    return ";".join("|".join("NULL" if each is None else each for each in row) for row in rows) or "no rows"
+
+
 def outcome_of(answers):
-    answer = answers[-1]
-    if answer.columns is None:
-        return answer.tag
-    return ";".join("|".join("NULL" if each is None else each for each in row) for row in answer.texts) or "no rows"
+    return answers[-1].tag if answers[-1].columns is None else format_rows(answers[-1].texts)
 
 
 class SimulatedConnections:
@@ -40,7 +53,7 @@ class SimulatedConnections:
 
     def __init__(self, cluster, postgres_defaults=True):
         self.cluster, self.errors = cluster, {}
-        self._login, self._sessions, self._outcomes = LoginSettings(postgres_defaults), {}, {}
+        self._login, self._sessions, self.outcomes = LoginSettings(postgres_defaults), {}, {}
 
     def session(self, name):
         if name not in self._sessions:
@@ -55,17 +68,20 @@ class SimulatedConnections:
         def on_done(answers, error):
             if error is not None and not isinstance(error, SqlError):
                 raise error
-            self._outcomes[name], self.errors[name] = outcome_of(answers) if error is None else error.state, error
+            self.outcomes[name], self.errors[name] = outcome_of(answers) if error is None else error.state, error
 
-        assert self._outcomes.get(name) != WAITS, f"{name} is still waiting"
-        self._outcomes[name] = WAITS
+        assert self.outcomes.get(name) != WAITS, f"{name} is still waiting"
+        self.outcomes[name] = WAITS
         self.cluster.start(simple_query(self.session(name), text), on_done)
         return self.outcome(name, seconds)
 
     def outcome(self, name, seconds=END_SECONDS):
-        if self._outcomes[name] == WAITS:
-            self.cluster.advance(seconds, lambda: self._outcomes[name] != WAITS)
-        return self._outcomes[name]
+        if self.outcomes[name] == WAITS:
+            self.cluster.advance(seconds, lambda: self.outcomes[name] != WAITS)
+        return self.outcomes[name]
+
+    def waiting(self):
+        return [name for name, outcome in self.outcomes.items() if outcome == WAITS]
 
     def close(self):
         for session in self._sessions.values():

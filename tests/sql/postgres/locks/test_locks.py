@@ -1,25 +1,19 @@
 """Row locks, table locks and READ COMMITTED. `make test-postgres` runs read_committed.txt on PostgreSQL too."""
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from argosy.sql.executor.query import row_locks
-from argosy.testing.controls import ReadyCluster
-from argosy.testing.runner import simulation
-from argosy.testing.sim.network import LAN
 from argosy.txn.contention.lock_messages import LockKeys
-from tests.sql.support.interleavings import SETUP, SimulatedConnections, read_scripts, run_script
+from tests.sql.support.interleavings import SETUP, SimulatedConnections, read_scripts, run_script, steady_cluster
 
 FOLDER = Path(__file__).parent
 
 
 @pytest.fixture(scope="module")
 def cluster():
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0))
-        return ReadyCluster(1, 1)
+    return steady_cluster()
 
 
 @pytest.fixture

@@ -1,0 +1,133 @@
+"""Runs the same steps on both databases, and compares every connection after each step."""
+
+import re
+from dataclasses import dataclass, field
+from itertools import chain
+
+from tests.postgres_differential.locks.generator import TABLES
+from tests.sql.support.interleavings import END_SECONDS, WAITS, SimulatedConnections, format_rows
+
+RESET = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
+UNLOCK = "SELECT pg_advisory_unlock_all()"
+DEADLOCK_SECONDS = 2.0  # of simulated time, within which Argosy finds a deadlock
+
+
+@dataclass
+class Statement:
+    """A statement with its latest outcomes. The other fields describe its run on PostgreSQL.
+
+    `matches` lists the committed rows that satisfied its condition, for each step during which it ran.
+    """
+
+    name: str
+    text: str
+    is_autocommit: bool
+    is_open: bool = True  # whether its transaction was open before the last step
+    ours: str = WAITS
+    theirs: str = WAITS
+    has_waited: bool = False
+    was_woken: bool = False  # whether a connection that it waited for let it go on in the last step
+    blockers: set[str] = field(default_factory=set)
+    matches: list[list[tuple]] = field(default_factory=list)
+
+    @property
+    def differs(self):
+        return self.ours != self.theirs
+
+
+@dataclass
+class Run:
+    """The course of some steps up to the first difference.
+
+    `active` holds the statements that ran during the last step, and `script` the lines with PostgreSQL's answers.
+    """
+
+    history: list[Statement] = field(default_factory=list)
+    active: list[Statement] = field(default_factory=list)
+    deadlocked: set[str] = field(default_factory=set)
+    script: list[str] = field(default_factory=list)
+    difference: str = ""
+
+
+def _matching_rows_query(text):
+    """Return a query for the rows that a statement would visit, or None if it has no such condition."""
+    found = re.match(
+        r"(?:SELECT \* FROM|DELETE FROM|UPDATE) (.*?)(?: SET .*)?( WHERE .*?) (?:LIMIT|FOR|RETURNING)", text
+    )
+    return found and f"SELECT * FROM {found[1]}{found[2]}"
+
+
+def _settle(ours):
+    """Let simulated time pass until the waits no longer change."""
+    while waiting := ours.waiting():
+        ours.cluster.advance(DEADLOCK_SECONDS if len(waiting) > 1 else 0.7, lambda: ours.waiting() != waiting)
+        if ours.waiting() == waiting:
+            return
+
+
+def _step(run, ours, theirs, name, text):
+    new = Statement(name, text, not theirs.is_in_transaction(name))
+    for each in run.history:
+        each.is_open &= theirs.is_in_transaction(each.name)
+    run.history.append(new)
+    run.active = [new, *(each for each in run.active if each.theirs == WAITS)]
+    _note_matches(theirs, [new])
+    ours.send(name, text, 0)
+    _settle(ours)
+    theirs.send(name, text, victims=[each.name for each in run.active if ours.outcome(each.name, 0) == "40P01"])
+    run.deadlocked = theirs.deadlocked
+    _note_matches(theirs, run.active)
+    for each in run.active:
+        each.ours, each.theirs = ours.outcome(each.name, 0), theirs.outcome(each.name)
+        before, each.blockers = each.blockers, theirs.blockers.get(each.name, set())
+        each.has_waited, each.was_woken = each.has_waited or bool(each.blockers), bool(before - each.blockers)
+        if each is new or each.theirs != WAITS or each.differs:
+            run.script.append(f"{each.name}: {text + ' ' if each is new else ''}=> {each.theirs}")
+        if each.differs:
+            run.difference += f"Argosy answers {each.name} with: {each.ours}\n"
+
+
+def _note_matches(theirs, statements):
+    for each in statements:
+        if (query := _matching_rows_query(each.text)) and (rows := theirs.query(query)) is not None:
+            each.matches.append(rows)
+
+
+def _compare_tables(run, ours, theirs):
+    for table in TABLES:
+        text = f"SELECT * FROM {table} ORDER BY id"
+        if (rows := theirs.query(text)) is not None:
+            expected = format_rows([[None if each is None else str(each) for each in row] for row in rows])
+            if (actual := ours.send("z", text, END_SECONDS)) != expected:
+                run.script.append(f"z: {text} => {expected}")
+                run.difference += f"Argosy answers z with: {actual}\n"
+
+
+def _endings(connections, names):
+    """Yield the steps that end all transactions and locks. The caller runs each before it asks for the next."""
+    unfinished = list(names)
+    while unfinished:
+        name = next((each for each in unfinished if connections.outcomes.get(each) != WAITS), None)
+        assert name is not None, f"the waits of {unfinished} never end"
+        unfinished.remove(name)
+        yield from ((name, "COMMIT"), (name, UNLOCK))
+
+
+def run_steps(cluster, theirs, setup, steps):
+    """Run the steps and commit all connections. A step of a connection that is waiting is left out."""
+    ours, run, names = SimulatedConnections(cluster), Run(script=[f"z: {setup}"]), sorted({name for name, _ in steps})
+    for each in (ours, theirs):
+        assert each.send("z", f"{RESET}; {setup}", END_SECONDS).startswith("INSERT")
+    for name, text in chain(steps, _endings(theirs, names)):
+        if theirs.outcomes.get(name) != WAITS:
+            _step(run, ours, theirs, name, text)
+            if not run.difference and (text == UNLOCK or any(each.theirs != WAITS for each in run.active[1:])):
+                _compare_tables(run, ours, theirs)
+            if run.difference:
+                break
+    for each in (ours, theirs) if run.difference else ():
+        for name, text in _endings(each, names):
+            each.send(name, text, END_SECONDS)
+            _settle(ours)
+    ours.close()
+    return run

@@ -2,6 +2,7 @@
 
 import time
 from graphlib import CycleError, TopologicalSorter
+from select import select
 
 import psycopg
 from psycopg import pq
@@ -80,7 +81,7 @@ class PostgresConnections:
                     self._observer.execute("SELECT pg_cancel_backend(%s)", [self._links[victim].info.backend_pid])
             assert time.monotonic() < deadline, f"PostgreSQL neither answers nor waits: {self.blockers}"
             earlier = self.blockers
-            time.sleep(POLL_SECONDS)
+            select([self._links[name] for name in self.blockers], [], [], POLL_SECONDS)
 
     def _find_blockers(self):
         names = {link.info.backend_pid: name for name, link in self._links.items()}

@@ -54,8 +54,10 @@ def plain_reads(run, statement):
 
 def new_snapshot(run, statement):
     """A statement that has waited sees the rows that began to match meanwhile, and their new order."""
-    if _is(statement, " JOIN .* OF ") and any(before != after for before, after in pairwise(statement.matches)):
-        return True  # It also sees the changes of the table that it does not lock.
+    if _is(statement, " JOIN .* OF | KEY SHARE") and any(
+        before != after for before, after in pairwise(statement.matches)
+    ):
+        return True  # It also sees the changes that its locks do not conflict with.
     return any(after != [each for each in before if each in after] for before, after in _changes_of(statement))
 
 
@@ -135,10 +137,9 @@ def queue_of_a_table(run, statement):
 def order_of_waiters(run, statement):
     """Statements that one step wakes race for their next locks, also on PostgreSQL."""
     woken = {each.name for each in run.active if each.was_woken}
-    overtakes = statement.has_waited and statement.blockers & woken and statement.ours != WAITS
-    return (len(woken) > 1 and statement.has_waited) or (
-        overtakes and any(each.differs for each in run.active if each.was_woken)
-    )
+    rivals = {each.name for each in run.active if each.has_waited and (each.theirs == WAITS or each.differs)}
+    overtakes = statement.has_waited and statement.ours != WAITS and statement.blockers and statement.blockers <= rivals
+    return (len(woken) > 1 and statement.has_waited) or overtakes
 
 
 def victim_of_a_deadlock(run, statement):
@@ -164,9 +165,10 @@ def advisory_lock_in_both_modes(run, statement):
     return _is(statement, "advisory") and any((name, not is_shared) in modes for name, is_shared in modes)
 
 
-def key_share_that_waits(run, statement):
-    """PostgreSQL's FOR KEY SHARE waits for a row that was updated twice, despite NOWAIT and SKIP LOCKED."""
-    return _is(statement, "KEY SHARE.* (NOWAIT|SKIP)") and statement.theirs == WAITS and _held(run, statement, WRITE)
+def nowait_and_skip_locked(run, statement):
+    """PostgreSQL waits despite them for a table's lock, and in FOR KEY SHARE for a row that was updated twice."""
+    holder = f"^LOCK|{WRITE}" if _is(statement, "KEY SHARE") else "^LOCK"
+    return _is(statement, " FOR .*(NOWAIT|SKIP)") and statement.theirs == WAITS and _held(run, statement, holder)
 
 
 DIFFERENCES = (
@@ -183,7 +185,7 @@ DIFFERENCES = (
     victim_of_a_deadlock,
     deadlock_outside_a_transaction,
     advisory_lock_in_both_modes,
-    key_share_that_waits,
+    nowait_and_skip_locked,
     order_of_waiters,
 )
 

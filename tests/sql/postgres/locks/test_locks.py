@@ -45,6 +45,11 @@ def test_read_committed(connect, script):
     run_script(connect(), script)
 
 
+@pytest.mark.parametrize("script", read_scripts(FOLDER / "unlike_postgres.txt"), ids=lambda each: each.split("\n")[0])
+def test_read_committed_where_postgres_differs(connect, script):
+    run_script(connect(), script)
+
+
 @pytest.mark.parametrize("script", read_scripts(FOLDER / "serializable.txt"), ids=lambda each: each.split("\n")[0])
 def test_serializable_without_postgres_defaults(connect, script):
     run_script(connect(postgres_defaults=False), script)

@@ -157,18 +157,23 @@ def test_roles_apply_to_open_connections(node):
 def test_user_who_cannot_write_takes_no_lock(node, has_defaults):
     name, table = f"auditor{has_defaults:d}", f"ledger{has_defaults:d}"
     node.change(editing.add_user, name, (Grant("read", "sql"),), VERIFIER)
-    with postgres_defaults(node, has_defaults), access_control(node), node.gateway():
-        with node.connect(dbname="argosy") as owner, node.connect(name, dbname="argosy") as auditor:
-            owner.execute(f"CREATE TABLE {table} AS SELECT 1 AS n")
-            wait_for("the node to enforce roles", lambda: fails(auditor, f"DELETE FROM {table}") == "42501")
-            for clause in ("FOR UPDATE", "FOR KEY SHARE", "FOR UPDATE SKIP LOCKED"):
-                auditor.execute("BEGIN")
-                if has_defaults:
-                    assert fails(auditor, f"SELECT n FROM {table} {clause}") == "42501"
-                else:
-                    assert auditor.execute(f"SELECT n FROM {table} {clause}").fetchall() == [(1,)]
-                assert owner.execute(f"SELECT n FROM {table} FOR UPDATE NOWAIT").fetchall() == [(1,)]
-                auditor.execute("COMMIT")
+    with (
+        postgres_defaults(node, has_defaults),
+        access_control(node),
+        node.gateway(),
+        node.connect(dbname="argosy") as owner,
+        node.connect(name, dbname="argosy") as auditor,
+    ):
+        owner.execute(f"CREATE TABLE {table} AS SELECT 1 AS n")
+        wait_for("the node to enforce roles", lambda: fails(auditor, f"DELETE FROM {table}") == "42501")
+        for clause in ("FOR UPDATE", "FOR KEY SHARE", "FOR UPDATE SKIP LOCKED"):
+            auditor.execute("BEGIN")
+            if has_defaults:
+                assert fails(auditor, f"SELECT n FROM {table} {clause}") == "42501"
+            else:
+                assert auditor.execute(f"SELECT n FROM {table} {clause}").fetchall() == [(1,)]
+            assert owner.execute(f"SELECT n FROM {table} FOR UPDATE NOWAIT").fetchall() == [(1,)]
+            auditor.execute("COMMIT")
 
 
 @pytest.mark.parametrize(

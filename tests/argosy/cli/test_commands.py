@@ -284,7 +284,7 @@ def test_node_serves_with_stderr_closed(tmp_path):
 
 def test_rules_shows_settings_and_each_option_changes_one(address):
     before = run_json(address, "rules")
-    assert before == run_json(address, "status")["rules"]
+    assert before == run_json(address, "status")["rules"] | {"postgres_defaults": False}
     assert (before["split_load"], before["split_bytes"]) == (0, 64 << 20)
     table = run("rules", "--at", address).output
     assert "64.0 MiB" in table

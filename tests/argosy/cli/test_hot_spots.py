@@ -49,7 +49,8 @@ def test_nodes_and_ranges_show_their_load(harness):
     assert " 83% " in run("nodes")
 
 
-def test_rules_switches_balancing_and_other_options_keep_it(harness):
+def test_rules_switches_balancing_and_other_options_keep_it(harness, monkeypatch):
+    monkeypatch.setattr("argosy.cli.ranges._postgres_defaults", lambda session, change: False)  # It needs a range.
     steps = [(), ("--no-balance-load",), ("--replicas", "5"), ("--balance-load",), ("--replicas", "3")]
     states = [json.loads(run("rules", "--json", *options))["balance_load"] for options in steps]
     assert states == [True, False, False, True, True]

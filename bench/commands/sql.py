@@ -68,16 +68,18 @@ def sql_size(rows: int, runs: int, nodes: int, as_json: bool) -> None:
 @click.option("--seconds", default=5, type=click.IntRange(1, 3600), help="Make each run this long.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Measure each system this many times.")
 @click.option("--seed", default=1, type=click.IntRange(0, 1 << 32), help="Seed the random choices of the clients.")
+@click.option("--read-committed", is_flag=True, help="Run both at READ COMMITTED, and Argosy with --postgres-defaults.")
 @json_option
-def pgbench(as_json: bool, **shape: int) -> None:
+def pgbench(as_json: bool, read_committed: bool, **shape: int) -> None:
     """Run pgbench's select-only and TPC-B-like scripts against one node and one PostgreSQL server, alternately.
 
-    Both are started for the benchmark, are serializable, and sync every commit. pgbench uses prepared statements and
-    retries conflicts. The balances are verified. This needs the programs of PostgreSQL 15 or later.
+    Both are started for the benchmark, are serializable by default, and sync every commit. pgbench uses prepared
+    statements and retries conflicts. The balances are verified. This needs the programs of PostgreSQL 15 or later.
     """
     from argosy.bench.scenarios.pgbench.run import PgbenchParams, run
 
-    run_and_print(as_json, lambda progress: _rows_of(run(PgbenchParams(**shape), progress)))
+    params = PgbenchParams(read_committed=read_committed, **shape)
+    run_and_print(as_json, lambda progress: _rows_of(run(params, progress)))
 
 
 def _rows_of(batches: Generator[list[ResultRow], None, None]) -> Iterator[ResultRow]:

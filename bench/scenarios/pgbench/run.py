@@ -18,7 +18,7 @@ from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.errors import NodeError
 
 SCRIPTS = ("select-only", "tpcb-like")
-SETTINGS = {"default_transaction_isolation": "serializable", "fsync": "on", "synchronous_commit": "on"}
+SETTINGS = {"fsync": "on", "synchronous_commit": "on"}
 # PostgreSQL would otherwise log every conflict with its statement, which Argosy does not.
 QUIET_LOG = {"log_min_messages": "fatal", "log_min_error_statement": "fatal"}
 TRIES_MAX = 100
@@ -35,6 +35,7 @@ class PgbenchParams:
     seconds: int = 5
     runs: int = 3
     seed: int = 1
+    read_committed: bool = False
 
 
 @dataclass(slots=True)
@@ -89,7 +90,8 @@ def _summarize(name: str, script: str, params: PgbenchParams, measured: list[tup
     return summary_row(
         name,
         script,
-        {"scale": params.scale, "clients": params.clients},
+        {"scale": params.scale, "clients": params.clients}
+        | ({"read_committed": True} if params.read_committed else {}),
         [result for result, _ in measured],
         retried_share=round(sum(each.retried for each in reports) / transactions, 3),
         retries_per_transaction=round(sum(each.retries for each in reports) / transactions, 3),
@@ -129,7 +131,11 @@ def run(params: PgbenchParams, progress: ProgressFn) -> Generator[list[ResultRow
     if reason := unmet_requirement():
         raise BenchFailed(reason)
     progress("pgbench: starting both servers")
-    with PostgresServer(SETTINGS | QUIET_LOG) as postgres, PostgresCluster() as cluster:
+    isolation = {"default_transaction_isolation": "read committed" if params.read_committed else "serializable"}
+    with (
+        PostgresServer(SETTINGS | QUIET_LOG | isolation) as postgres,
+        PostgresCluster(params.read_committed) as cluster,
+    ):
         cluster.start(1)
         servers = [
             _Server("argosy", cluster.processes[0].pid, cluster.clients(1)),

@@ -19,7 +19,7 @@ from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
 from argosy.sql.executor.write_buffer import get_values
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.storage.catalog import ForeignKey, Index, Schema, Table
+from argosy.sql.storage.catalog import Column, ForeignKey, Index, Schema, Table
 from argosy.sql.storage.index_entries import entry_layout, format_key, is_key_too_long, tuple_getter
 from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
 from argosy.sql.storage.long_keys import prefix_span, stored_key
@@ -59,14 +59,19 @@ def referenced_key(child: Table, key: ForeignKey, parent: Table, location: int =
         message = f"{subject} references ({parent.column_names(positions)}), which is not a key of table {parent.name}"
         raise SqlError("42830", message, location, "reference the primary key, or add a UNIQUE constraint first")
     for own, other in zip(child.positions_of(key.column_ids), positions, strict=True):
-        column, target = child.columns[own], parent.columns[other]
-        if column.type is not target.type and not (column.type in NUMBER_TYPES and target.type in NUMBER_TYPES):
-            message = f"{subject} compares column {column.name}, which is {column.type}, with {target.type}"
-            raise SqlError("42804", message, location, f"give it the type of {parent.name}.{target.name}")
-        if column.declared != target.declared and (enum_of(column) or enum_of(target)):
-            message = f"{subject} compares an enum type with another type in column {column.name}"
-            raise SqlError("42804", message, location, f"give it the type of {parent.name}.{target.name}")
+        if mismatch := _type_mismatch(child.columns[own], parent.columns[other]):
+            hint = f"give it the type of {parent.name}.{parent.columns[other].name}"
+            raise SqlError("42804", f"{subject} compares {mismatch}", location, hint)
     return positions, index
+
+
+def _type_mismatch(column: Column, target: Column) -> str:
+    """Return what keeps a column from referring to `target`, or "" if their types fit."""
+    if column.type is not target.type and not (column.type in NUMBER_TYPES and target.type in NUMBER_TYPES):
+        return f"column {column.name}, which is {column.type}, with {target.type}"
+    if column.declared != target.declared and (enum_of(column) or enum_of(target)):
+        return f"an enum type with another type in column {column.name}"
+    return ""
 
 
 def _key_encoder(table: Table, index: Index, positions: Sequence[int], is_mixed: bool) -> KeyEncoder:

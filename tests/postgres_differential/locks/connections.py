@@ -43,15 +43,19 @@ class PostgresConnections:
         self._results, self._impatient = {}, None
         self._observer = psycopg.connect(url, autocommit=True, prepare_threshold=None, options="-c lock_timeout=1")
 
-    def send(self, name, text, seconds=None, victims=()):
-        """Run a statement until every connection is idle or waits. A deadlock fails one of `victims` if it has any."""
+    def send(self, name, text, seconds=None, victims=None):
+        """Run a statement until every connection is idle or waits.
+
+        The server's timers would choose the victim of a deadlock. A cycle therefore fails one of `victims` if it has
+        any, by a cancellation that counts as 40P01. They default to the earlier waiters, as in Argosy.
+        """
         assert self.outcomes.get(name) != WAITS, f"{name} is still waiting"
         if name not in self._links:
             self._links[name] = psycopg.connect(self._url, autocommit=True, options=self._options)
         self.outcomes[name], self.deadlocked = WAITS, set()
         self._impatient = name if "lock_timeout" in text else None  # Such a wait ends by itself.
         self._links[name].pgconn.send_query(text.encode())
-        self._settle(set(victims))
+        self._settle(set(self.blockers if victims is None else victims))
         return self.outcomes[name]
 
     def outcome(self, name, seconds=None):

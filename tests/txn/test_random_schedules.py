@@ -63,8 +63,8 @@ RULES = {
     "F1: resend with the same txn_id": (
         TxnCommitter,
         "_commit_one_phase",
-        "reply = result.reply",
-        "reply = result.reply; txn_id = self._txn_ids.next()",
+        "match reply:",
+        "txn_id = self._txn_ids.next()\n        match reply:",
     ),
     "F2: a missing reply is not an abort": (
         TxnCommitter,

@@ -88,19 +88,22 @@ class LockTable:
     # -- Taking locks ------------------------------------------------------------------------------------------------
 
     def blockers(self, owner: Owner, key: bytes, modes: int, inside: int = 0) -> Iterator[Owner]:
-        """Yield the owners for which a request has to wait, possibly with repeats."""
+        """Yield the owners for which a request has to wait, possibly with repeats.
+
+        An owner asks for a prefix once per range, and each time waits for the keys under it. A range can have brought
+        its locked keys to this node since the last request.
+        """
         refused, queue = conflicts(modes), self.queues.get(key)
-        if owner.held.get(key, 0) & modes == modes:
-            return
+        is_new = owner.held.get(key, 0) & modes != modes
         # A lock on a prefix that conflicts with `inside` is incomplete, because it waits for this owner elsewhere.
         passed = conflicts(inside) & PREFIX_MODES
-        if queue is not None:
+        if is_new and queue is not None:
             yield from _others(queue.holders.items(), owner, refused, passed)
         if modes & PREFIX_MODES and refused & KEY_MODES:
             for other in self.owners.values():
                 if other is not owner and _holds_under(other, key, refused & KEY_MODES):
                     yield other
-        elif modes & KEY_MODES:
+        elif is_new and modes & KEY_MODES:
             for covering in self._covering(key):
                 yield from _others(covering.holders.items(), owner, refused, passed)
                 yield from _others([(each.owner, each.modes) for each in covering.waiters], owner, refused, passed)

@@ -64,12 +64,13 @@ CLIENT_REQUESTS = {
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
+    *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
     *("GetAccessRules", "SetAccessRules"),
     *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
-    *("CheckpointLeases", "ResumeLeases"),
+    *("CheckpointLeases", "ResumeLeases", "TakeOverLocks"),
     *(
         "JoinCluster",
         "NodeHeartbeat",

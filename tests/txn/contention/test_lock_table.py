@@ -61,6 +61,18 @@ def test_holder_raises_and_lowers_its_mode_past_waiters():
     assert waiter.granted and holder.owner.held == {KEY: KEY_SHARE}
 
 
+def test_request_for_the_next_range_of_a_prefix_waits_for_keys_that_have_moved_here():
+    table = LockTable()
+    assert join(table, 1, PREFIX_SHARE, PREFIX).granted
+    writer = table.owner(b"\x02", 2)
+    table.grant(writer, KEY, UPDATE)
+    again = join(table, 1, PREFIX_SHARE, PREFIX)
+    assert not again.granted
+    table.release(writer, [KEY], 0, 0.0)
+    table.expire((), 0.0)
+    assert again.granted
+
+
 def test_waiter_for_a_prefix_holds_back_new_writers_but_not_those_that_it_waits_for():
     table = LockTable()
     writer, whole = join(table, 1, UPDATE), join(table, 2, PREFIX_SHARE, PREFIX)

@@ -107,8 +107,9 @@ class HeldLocks:
                 reply = yield from self._send(self._message(at, (prefix,), mode, prefix, 0).replace(since_ts=0), wait)
             except _Unlocked:
                 return Acquired()
-            if reply is not None:
-                at, waited = end, waited or reply.waited
+            if reply is not None:  # The range may have split during the wait.
+                at = min(end, (yield from requests.find_range(self._router, at, self._state.timeout)).end)
+                waited = waited or reply.waited
         self._held[prefix], self._scopes[prefix] = self._held[prefix] | mode, self._scopes.get(prefix, 0) | mode
         self._want(prefix, mode, Acquired())
         return Acquired([prefix] if is_new else [], waited)

@@ -3,10 +3,11 @@
 from collections.abc import Generator, Iterator
 from contextlib import closing
 from itertools import chain
+from typing import Any
 
 import click
 
-from argosy.bench.commands.options import SECONDS_TYPE, json_option, seed_option
+from argosy.bench.commands.options import SECONDS_TYPE, json_option, nodes_option, runs_option, seed_option
 from argosy.bench.commands.output import run_and_print
 from argosy.bench.results.statistics import ResultRow
 from argosy.cli.support.options import StrictFloatRange
@@ -79,6 +80,50 @@ def pgbench(as_json: bool, read_committed: bool, **shape: int) -> None:
     from argosy.bench.scenarios.pgbench.run import PgbenchParams, run
 
     params = PgbenchParams(read_committed=read_committed, **shape)
+    run_and_print(as_json, lambda progress: _rows_of(run(params, progress)))
+
+
+@click.command(short_help="Run a benchmark derived from TPC-C.")
+@nodes_option
+@click.option("--warehouses", default=4, type=click.IntRange(1, 1_000), help="Load this many warehouses per node.")
+@click.option("--clients", default=8, type=click.IntRange(1, 90), help="Run this many clients per node.")
+@click.option(
+    "--scale",
+    default=0.01,
+    type=StrictFloatRange(0.001, 1),
+    help="Load this share of 100,000 items, and of 3,000 customers and orders per district.",
+)
+@click.option(
+    "--isolation",
+    multiple=True,
+    type=click.Choice(["read-committed", "serializable"]),
+    help="Run only at this isolation level.",
+)
+@click.option(
+    "--peer",
+    type=click.Choice(["postgresql"]),
+    help="Alternate with PostgreSQL and a synchronous standby, and print the ratios.",
+)
+@click.option("--processes", default=1, type=click.IntRange(1, 256), help="Send the load from this many processes.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
+@runs_option
+@seed_option
+@json_option
+def tpcc(as_json: bool, isolation: tuple[str, ...], peer: str | None, **options: Any) -> None:
+    """Run the five transactions of TPC-C over PostgreSQL's protocol, at READ COMMITTED and at SERIALIZABLE.
+
+    The benchmark is derived from TPC-C. Its figures are not official results, and cannot be compared with those: the
+    clients do not pause, and the tables are scaled down. `per_second` counts all five transactions, and conflicts are
+    retried. TPC-C's consistency conditions are checked at the end.
+
+    To measure 3, 6 and 9 nodes with equal CPU shares, run `argosy bench scaling --workload tpcc`.
+    """
+    from argosy.bench.scenarios.tpcc.database import TpccShape
+    from argosy.bench.scenarios.tpcc.run import ISOLATION_LEVELS, TpccParams, run
+
+    shape = TpccShape(options.pop("warehouses"), options.pop("clients"), options.pop("scale"))
+    levels = tuple(dict.fromkeys(each.replace("-", " ") for each in isolation)) or ISOLATION_LEVELS
+    params = TpccParams(shape, isolation_levels=levels, with_postgres=peer is not None, **options)
     run_and_print(as_json, lambda progress: _rows_of(run(params, progress)))
 
 

@@ -1,6 +1,7 @@
 """The closed loop of every load, in which each client starts its next step when the previous one has finished."""
 
 import time
+from collections import Counter
 from collections.abc import Iterator
 
 
@@ -10,7 +11,12 @@ class ClosedLoop:
     def __init__(self) -> None:
         self.latencies: list[float] = []
         self.failed = 0
+        self.counts: Counter[str] = Counter()  # Further totals that a workload keeps.
         self.stopped = False
+
+    def run(self) -> None:
+        """Send the load until `stopped` is set and the steps in flight have ended. A load process calls this."""
+        raise NotImplementedError
 
     def steps(self) -> Iterator[None]:
         """Yield once for each step of one client, and record how long the caller takes for it.

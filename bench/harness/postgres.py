@@ -9,15 +9,21 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from glob import glob
+from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports, kill_and_clean_up
 from argosy.bench.results.errors import BenchFailed
+from argosy.gateway.process.protocols import PROTOCOLS
+from argosy.node.base.errors import NodeError
+
+if TYPE_CHECKING:
+    from psycopg import Connection
 
 PROGRAM_DIRECTORIES = ("/usr/lib/postgresql/[1-9][0-9]/bin", "/usr/pgsql-[1-9][0-9]/bin")
 SERVER_PROGRAMS = ("initdb", "postgres", "pg_isready")
@@ -25,6 +31,13 @@ USER = "postgres"
 # PostgreSQL refuses to run as root, so root runs it under this account.
 UNPRIVILEGED_ACCOUNT = "nobody"
 STOP_SECONDS_MAX = 10.0
+# Without the last two, PostgreSQL would log every conflict with its statement, which Argosy does not.
+BENCH_SETTINGS = {
+    "fsync": "on",
+    "synchronous_commit": "on",
+    "log_min_messages": "fatal",
+    "log_min_error_statement": "fatal",
+}
 
 
 def find_program(name: str) -> str | None:
@@ -47,6 +60,29 @@ def require_postgres(*clients: str) -> None:
         )
 
 
+def unmet_requirement(with_server: bool = True) -> str:
+    """Return what a benchmark lacks that uses psycopg on Argosy's gateway and on PostgreSQL, or "" if nothing."""
+    try:
+        PROTOCOLS["pg"].require_installed()
+        if with_server:
+            require_postgres("pg_basebackup")
+    except (BenchFailed, NodeError) as error:
+        return str(error)
+    return "" if find_spec("psycopg") else "not installed: psycopg; run pip install '.[bench]' in a clone of Argosy"
+
+
+@contextmanager
+def connect(url: str) -> Iterator["Connection"]:
+    """Yield a connection of psycopg that commits each statement. Its errors become BenchFailed."""
+    import psycopg
+
+    try:
+        with psycopg.connect(url, autocommit=True) as connection:
+            yield connection
+    except psycopg.Error as error:
+        raise BenchFailed(" ".join(str(error).split())) from error
+
+
 def clean_environment() -> dict[str, str]:
     """Return the environment without libpq's variables, which could redirect a client, and with English messages."""
     return {name: value for name, value in os.environ.items() if not name.startswith("PG")} | {"LC_ALL": "C"}
@@ -55,15 +91,17 @@ def clean_environment() -> dict[str, str]:
 class PostgresServer:
     """A running server with the UTF-8 encoding and the C locale. `settings` override those of postgresql.conf.
 
-    The superuser has a random password, because other users of the machine can reach the port.
+    The superuser has a random password, because other users of the machine can reach the port. With `primary`, the
+    server is a streaming standby of that one.
     """
 
     process: "subprocess.Popen[bytes]"
 
-    def __init__(self, settings: Mapping[str, str] | None = None) -> None:
+    def __init__(self, settings: Mapping[str, str] | None = None, primary: "PostgresServer | None" = None) -> None:
         require_postgres()
         self.port = free_ports(1)[0]
-        self.password = os.urandom(16).hex()
+        self.password: str = primary.password if primary else os.urandom(16).hex()
+        self._primary = primary
         fixed = {"listen_addresses": "127.0.0.1", "port": str(self.port), "unix_socket_directories": ""}
         self._settings = {**(settings or {}), **fixed}
         self._processes: list[subprocess.Popen[bytes]] = []
@@ -95,14 +133,19 @@ class PostgresServer:
             for path in (self._directory, self._directory / "password"):
                 shutil.chown(path, UNPRIVILEGED_ACCOUNT)
         options = [f"--username={USER}", "--pwfile=password", "--auth=scram-sha-256", "--encoding=UTF8", "--locale=C"]
-        if self._spawn("initdb", "--pgdata=data", "--no-sync", *options).wait():
-            raise BenchFailed(f"initdb failed: {self._log_tail()}")
+        program = "initdb"
+        if self._primary:
+            program, options = "pg_basebackup", [f"--username={USER}", "--write-recovery-conf", "--checkpoint=fast"]
+            options += ["--host=127.0.0.1", f"--port={self._primary.port}"]
+        if self._spawn(program, "--pgdata=data", "--no-sync", *options).wait():
+            raise BenchFailed(f"{program} failed: {self._log_tail()}")
         settings = [f"--{name}={value}" for name, value in self._settings.items()]
         self.process = self._spawn("postgres", "-D", "data", *settings)
         wait_for("PostgreSQL to accept connections", self._is_ready)
 
     def _spawn(self, program: str, *arguments: str) -> "subprocess.Popen[bytes]":
-        options: dict[str, Any] = {"cwd": self._directory, "env": clean_environment(), "stdin": subprocess.DEVNULL}
+        environment = clean_environment() | {"PGPASSWORD": self.password}
+        options: dict[str, Any] = {"cwd": self._directory, "env": environment, "stdin": subprocess.DEVNULL}
         if os.geteuid() == 0:
             account = pwd.getpwnam(UNPRIVILEGED_ACCOUNT)
             options |= {"user": account.pw_uid, "group": account.pw_gid, "extra_groups": []}
@@ -133,3 +176,17 @@ class PostgresServer:
                     process.wait(STOP_SECONDS_MAX)
         finally:
             kill_and_clean_up(self._processes, self._directory)
+
+
+@contextmanager
+def replicated_postgres(settings: Mapping[str, str]) -> Iterator[tuple[PostgresServer, PostgresServer]]:
+    """Yield a primary and its standby. Like a range of three replicas, they sync a commit twice before it returns."""
+    settings = {**BENCH_SETTINGS, **settings}
+    with (
+        PostgresServer(settings | {"synchronous_standby_names": "*"}) as primary,
+        PostgresServer(settings, primary) as standby,
+    ):
+        with connect(primary.url) as connection:
+            query = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'"
+            wait_for("the standby to be synchronous", lambda: connection.execute(query).fetchone())
+        yield primary, standby

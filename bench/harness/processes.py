@@ -7,6 +7,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,9 +26,11 @@ def child_pids(pid: int) -> list[int]:
 
 def cpu_seconds(pid: int) -> float:
     """Return the user and system time of a process, including its live children and those it has waited for."""
-    stat = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    own = sum(map(int, stat[11:15])) / TICKS_PER_SECOND  # utime, stime, cutime, cstime
-    return own + sum(cpu_seconds(child) for child in child_pids(pid))
+    while True:
+        stat = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+        own = sum(map(int, stat[11:15])) / TICKS_PER_SECOND  # utime, stime, cutime, cstime
+        with suppress(FileNotFoundError, ProcessLookupError):  # A child has just exited, and its time is now in `own`.
+            return own + sum(cpu_seconds(child) for child in child_pids(pid))
 
 
 def resident_bytes(pid: int) -> int:

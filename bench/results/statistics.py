@@ -11,6 +11,7 @@ from typing import Any
 
 ResultRow = dict[str, Any]
 SMALL_RATIO = 0.1  # Smaller ratios need a third decimal place.
+SMALL_RATE = 100  # Smaller rates keep two decimal places.
 # These metrics are recorded per run and compared between systems.
 COMPARED_METRICS = ("per_second", "p50_us", "p99_us", "cpu_us_per_request_all")
 
@@ -56,12 +57,17 @@ def percentile(sorted_values: Sequence[float], fraction: float) -> float:
     return sorted_values[min(len(sorted_values) - 1, int(len(sorted_values) * fraction))]
 
 
+def round_rate(rate: float) -> float:
+    """Round a rate per second to a whole number, unless it is small."""
+    return round(rate) if rate >= SMALL_RATE else round(rate, 2)
+
+
 def summary_row(
     peer: str, operation: str, shape: Mapping[str, Any], runs: Sequence[RunResult], **extra: Any
 ) -> ResultRow:
     """Summarize several runs of one operation. `shape` holds the parameters, and `extra` any further results."""
     per_run: dict[str, list[float]] = {
-        "per_second": [round(run.per_second) for run in runs],
+        "per_second": [round_rate(run.per_second) for run in runs],
         "p50_us": [round(run.percentile(0.50)) for run in runs],
         "p99_us": [round(run.percentile(0.99)) for run in runs],
         "cpu_us_per_request_all": [round(run.cpu_total, 1) for run in runs],
@@ -70,7 +76,7 @@ def summary_row(
         "peer": peer,
         "operation": operation,
         "shape": dict(shape),
-        "per_second": round(median(per_run["per_second"])),
+        "per_second": round_rate(median(per_run["per_second"])),
         "per_second_min": min(per_run["per_second"]),
         "per_second_max": max(per_run["per_second"]),
         "p50_us": round(median(per_run["p50_us"])),

@@ -61,6 +61,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "sqlalchemy": ("argosy/sqlalchemy/*",),
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
+    "psycopg": ("bench/harness/*",),
     "mypy_extensions": ("node/*", "ranges/*", "txn/*"),
     "setuptools": ("argosy/building/*",),
     "mypyc": ("argosy/building/*",),

@@ -4,7 +4,9 @@ Separate runs leave the machine to a baseline in between. They count the ramp-up
 when latencies are long.
 
 - `load`: the measurement of both kinds of load.
+- `rounds`: alternating runs of several loads, with or without a CPU cap.
 - `processes`: the start, control and end of the processes.
 - `worker`: one such process.
 - `sources`: the clients that a worker can use.
+- `tpcc`: the clients of TPC-C.
 """

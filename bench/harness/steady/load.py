@@ -1,6 +1,7 @@
 """Combines the samples of the load processes with the CPU time of the servers."""
 
 import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -92,6 +93,10 @@ class SteadyLoad:
             [reply["cores"] for reply in replies],
             machine,
         )
+
+    def stop(self) -> Counter[str]:
+        """End the load, and return the totals that its workload has kept. Raises BenchFailed on a wrong reply."""
+        return sum((Counter(reply["counts"]) for reply in exchange(self._workers, "stop")), Counter())
 
     def _read_counters(self) -> list[float]:
         return [time.monotonic(), system_busy_seconds(), *map(cpu_seconds, self._server_pids)]

@@ -25,10 +25,13 @@ def load_processes(spec: LoadSpec, processes: int = 1) -> Iterator[list[Worker]]
     count = min(processes, spec.inflight)
     command, pipe = [sys.executable, "-m", "argosy.bench.harness.steady.worker"], subprocess.PIPE
     workers: list[Worker] = []
+    first_client = 0
     try:
         for index in range(count):  # In their own process groups, Ctrl-C does not reach them in mid-step.
             workers.append(subprocess.Popen(command, stdin=pipe, stdout=pipe, process_group=0))
-            part = replace(spec, inflight=(spec.inflight + index) // count, seed=spec.seed * 1000 + index)
+            inflight = (spec.inflight + index) // count
+            part = replace(spec, inflight=inflight, seed=spec.seed * 1000 + index, first_client=first_client)
+            first_client += inflight
             _send(workers[-1], json.dumps(asdict(part)))
         yield workers
     finally:

@@ -1,6 +1,7 @@
-"""The clients of a load process: Argosy's library, the wire protocol generator, and gRPC for etcd."""
+"""The clients of a load process: Argosy's library, the wire protocol generator, gRPC for etcd, and libpq for TPC-C."""
 
 import asyncio
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any
@@ -11,6 +12,7 @@ from argosy.bench.harness.wire.load_generator import LoadGenerator
 from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.workloads.keys import expected_value
 from argosy.bench.workloads.spread import KEYS_PER_RANGE, SPREAD_WORKLOADS, KeyLayout
+from argosy.bench.workloads.tpcc.rules import Size
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.runtime import remote
 from argosy.testing.checkers.history import Violation
@@ -24,7 +26,9 @@ ETCD_PUT, ETCD_RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 class LoadSpec:
     """A load of `inflight` concurrent steps. `client` is a key of `SOURCES`.
 
-    Only "wire" uses the last three fields. It opens one connection for each route, and uses `keys` keys there.
+    Only "wire" uses `routes`, `created_ts` and `keys`. It opens one connection for each route, and uses `keys` keys
+    there. Only "tpcc" uses the fields after those. Its `addresses` are URLs, and its clients are numbered from
+    `first_client`.
     """
 
     client: str
@@ -38,6 +42,10 @@ class LoadSpec:
     routes: list[dict[str, Any]] = field(default_factory=list)
     created_ts: int = 0
     keys: int = KEYS_PER_RANGE
+    warehouses: int = 0
+    scale: float = 1.0
+    isolation: str = ""
+    first_client: int = 0
 
 
 class Source(ClosedLoop):
@@ -47,10 +55,6 @@ class Source(ClosedLoop):
         super().__init__()
         self._spec = spec
         self._workload = SPREAD_WORKLOADS[spec.workload](KeyLayout(spec.ranges, spec.prefix), Random(spec.seed))
-
-    def run(self) -> None:
-        """Send the load until `stopped` is set and the steps in flight have ended."""
-        raise NotImplementedError
 
 
 class LibrarySource(Source):
@@ -115,4 +119,16 @@ async def etcd_put(connection: GrpcConnection, key: bytes, value: bytes) -> None
     await connection.call(ETCD_PUT, encode_fields((1, key), (2, value)))
 
 
-SOURCES: dict[str, type[Source | WireSource]] = {"library": LibrarySource, "wire": WireSource, "etcd": EtcdSource}
+def _tpcc_source(spec: LoadSpec) -> ClosedLoop:
+    from argosy.bench.harness.steady.tpcc import TpccClients  # The other loads do not need psycopg.
+
+    numbers = range(spec.first_client, spec.first_client + spec.inflight)
+    return TpccClients(spec.addresses.split(","), numbers, Size(spec.warehouses, spec.scale), spec.isolation, spec.seed)
+
+
+SOURCES: dict[str, Callable[[LoadSpec], ClosedLoop]] = {
+    "library": LibrarySource,
+    "wire": WireSource,
+    "etcd": EtcdSource,
+    "tpcc": _tpcc_source,
+}

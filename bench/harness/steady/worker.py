@@ -1,7 +1,8 @@
 """A load process. The first line of its input is a `LoadSpec` as JSON, and each further line is a command.
 
 The commands are `start`, `stop` and `sample`. The process answers each with one line of JSON, which describes the load
-since the previous one. On `stop` and at the end of the input, it first lets the steps in flight finish.
+since the previous one; only its `counts` are totals. On `stop` and at the end of the input, it first lets the steps in
+flight finish.
 """
 
 import json
@@ -10,14 +11,15 @@ import sys
 import threading
 import time
 
-from argosy.bench.harness.steady.sources import SOURCES, LoadSpec, Source, WireSource
+from argosy.bench.harness.closed_loop import ClosedLoop
+from argosy.bench.harness.steady.sources import SOURCES, LoadSpec
 from argosy.node.base.clock import Clock
 from argosy.node.drivers.gc_tuning import GcTuner
 
 LATENCIES_MAX = 2_000  # Sorting and encoding more of them would disturb a running load.
 
 
-def _run(source: Source | WireSource, errors: list[str]) -> None:
+def _run(source: ClosedLoop, errors: list[str]) -> None:
     try:
         source.run()
     except Exception as error:
@@ -44,6 +46,7 @@ def main() -> None:
             "seconds": now - last_time,
             "cores": (cpu - last_cpu) / (now - last_time),
             "failed": failed - last_failed,
+            "counts": dict(source.counts),
             "errors": errors,
         }
         last_time, last_cpu, last_failed = now, cpu, failed

@@ -20,13 +20,12 @@ import lmdb
 
 import argosy
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow, ratio_row
+from argosy.bench.results.statistics import ResultRow, ratio_row, round_rate
 from argosy.bench.workloads.keys import numeric_key
 
 KEYS = 10_000
 OPS_PER_CLOCK_CHECK = 64
 MAP_BYTES = 1 << 30
-ROUNDING_THRESHOLD = 100  # Rates below this many operations per second keep their decimals.
 VALUE = b"v" * 100
 
 
@@ -165,11 +164,7 @@ def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> list[Resu
 
 def rate_row(name: str, operation: str, shape: ResultRow, rates: list[float]) -> ResultRow:
     """Return the result row of one store, given the rate of each run."""
-    median_rate, rounded = _round_rate(median(rates)), list(map(_round_rate, rates))
+    median_rate, rounded = round_rate(median(rates)), list(map(round_rate, rates))
     row = {"peer": name, "operation": operation, "shape": shape, "per_second": median_rate}
     row |= {"per_second_min": min(rounded), "per_second_max": max(rounded)}
     return row | {"us": round(1e6 / median_rate, 1), "runs": {"per_second": rounded}}
-
-
-def _round_rate(rate: float) -> float:
-    return round(rate) if rate >= ROUNDING_THRESHOLD else round(rate, 2)

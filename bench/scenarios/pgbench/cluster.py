@@ -2,7 +2,9 @@
 
 import subprocess
 
-from argosy.bench.harness.cluster import GatewayCluster, wait_for
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, GatewayCluster, wait_for
+from argosy.bench.harness.postgres import USER, connect
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.pgbench.programs import Clients
 
 
@@ -18,8 +20,30 @@ class PostgresCluster(GatewayCluster):
     def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
         return super()._spawn(slot, extra_args + self._options)
 
+    @property
+    def urls(self) -> list[str]:
+        """The URL of the default database on each gateway."""
+        return [f"postgresql://{USER}@{endpoint}/postgres" for endpoint in self.endpoints]
+
+    def start_serving(self, count: int) -> None:
+        """Start the cluster or grow it to `count` nodes, and wait until psycopg can use every gateway."""
+        if not self.processes:
+            self.start(1, CLUSTER_SETTINGS)
+        while len(self.processes) < count:
+            self.add_node()
+        self.wait_healthy(count)
+        wait_for("the gateways", lambda: all(map(_is_serving, self.urls)))
+
     def clients(self, slot: int) -> Clients:
         """Wait until a node's gateway answers, and return the programs that connect to it."""
         clients = Clients(self.ports[slot])
         wait_for("the gateway", clients.can_connect)
         return clients
+
+
+def _is_serving(url: str) -> bool:
+    try:
+        with connect(url):
+            return True
+    except BenchFailed:
+        return False

@@ -3,11 +3,10 @@
 import re
 import tempfile
 from collections.abc import Generator
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from argosy.bench.harness.postgres import PostgresServer, require_postgres
+from argosy.bench.harness.postgres import BENCH_SETTINGS, PostgresServer, require_postgres
 from argosy.bench.harness.processes import cpu_seconds
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
@@ -18,9 +17,6 @@ from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.errors import NodeError
 
 SCRIPTS = ("select-only", "tpcb-like")
-SETTINGS = {"fsync": "on", "synchronous_commit": "on"}
-# PostgreSQL would otherwise log every conflict with its statement, which Argosy does not.
-QUIET_LOG = {"log_min_messages": "fatal", "log_min_error_statement": "fatal"}
 TRIES_MAX = 100
 WARMUP_SECONDS = 1
 TARGET_RATIO = 0.25
@@ -48,11 +44,10 @@ class _Server:
     commits: int = 0
 
     def cpu_seconds(self) -> float:
-        while True:
-            with suppress(FileNotFoundError, ProcessLookupError):  # A backend of PostgreSQL has just exited.
-                return cpu_seconds(self.pid)
-            if not Path(f"/proc/{self.pid}").exists():
-                raise BenchFailed(f"{self.name} has exited")
+        try:
+            return cpu_seconds(self.pid)
+        except FileNotFoundError:
+            raise BenchFailed(f"{self.name} has exited") from None
 
     def load(self, scale: int, progress: ProgressFn) -> None:
         def on_line(line: str) -> None:
@@ -133,7 +128,7 @@ def run(params: PgbenchParams, progress: ProgressFn) -> Generator[list[ResultRow
     progress("pgbench: starting both servers")
     isolation = {"default_transaction_isolation": "read committed" if params.read_committed else "serializable"}
     with (
-        PostgresServer(SETTINGS | QUIET_LOG | isolation) as postgres,
+        PostgresServer(BENCH_SETTINGS | isolation) as postgres,
         PostgresCluster(params.read_committed) as cluster,
     ):
         cluster.start(1)

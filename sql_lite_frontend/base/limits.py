@@ -40,6 +40,7 @@ LONG_STATEMENT_CHARS = 4_096
 TREE_BYTES_PER_CHAR = 100  # the memory of a syntax tree or a plan, for each character of its statement
 CACHES_BYTES_MAX = 96 << 20  # all cached syntax trees and plans of a process
 BATCH_ROWS = 1_024  # rows per batch, unless an operator passes on a whole scan page
+COLUMN_ROWS_MIN = 16  # From this many rows on, a batch is encoded by columns.
 PAGE_ROWS_MAX = 1 << 20  # The growing limit of a scan with LIMIT stops here, which allows the full read-ahead.
 LOOKUP_KEYS = 256  # keys per batched lookup
 LOOKUP_SPANS = 64  # spans that a lookup join reads concurrently

@@ -120,18 +120,25 @@ def fit_numeric(value: Decimal, digits: int, scale: int, is_exact: bool = False)
     return result
 
 
+@lru_cache(256)
+def _unit(scale: int) -> Decimal:
+    return Decimal((0, (1,), -scale))
+
+
 def round_to_scale(value: Decimal, scale: int, is_exact: bool) -> Decimal:
     """Round to `scale` places, or to as many as 38 digits leave. Raises 22003 if a missing place may have had a digit.
 
     The value has already been rounded to 38 digits. A large one is therefore trusted only if it `is_exact`, as the
     results of `exact_numeric` are. A smaller one is trusted if it has a digit to spare.
     """
+    if value and value.same_quantum(_unit(scale)) and 0 <= scale < NUMERIC_DIGITS_MAX - abs(value.adjusted()):
+        return value
     room = NUMERIC_DIGITS_MAX - max(value.adjusted() + 1, 0) if value else scale
     if room < scale:
         is_full = len(value.normalize(DECIMAL_CONTEXT).as_tuple().digits) == NUMERIC_DIGITS_MAX
         if is_full if room >= EXACT_PLACES else not is_exact:
             raise too_many_digits(value)
-    rounded = value.quantize(Decimal(1).scaleb(-min(scale, room)), context=DECIMAL_CONTEXT)
+    rounded = value.quantize(_unit(min(scale, room)), context=DECIMAL_CONTEXT)
     return DECIMAL_CONTEXT.plus(rounded)  # `plus` turns -0 into 0.
 
 

@@ -8,14 +8,16 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from io import StringIO
+from itertools import repeat
 
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.temporal import read_timestamp
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
 from argosy.sql.base.values import parse_bytea
+from argosy.sql.copying.columns import ColumnReader
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, decode_backslashes, selected_columns
 from argosy.sql.storage.catalog import Column
 
@@ -54,6 +56,7 @@ class RowDecoder:
         self._balanced = re.compile(f"(?:[^{quote}]++|{self._quoted.pattern})*+")
         part = f"[^{delimiter}{quote}]++|{self._quoted.pattern}" if options.is_csv else rf"[^{delimiter}\\]++|\\."
         self._field = re.compile(f"(?:{part})*+", re.DOTALL)
+        self._escaped_separator = re.compile(rf"\\[\r\n{delimiter}]")
 
     def feed(self, text: str) -> Iterator[Row]:
         """Yield the rows that this piece completes. Raises `SqlError` at the first invalid one."""
@@ -65,6 +68,60 @@ class RowDecoder:
                 yield row
         if len(self._unfinished_line) > RECORD_CHARS_MAX:
             self._take_line(self._unfinished_line)
+
+    def feed_columns(self, text: str, readers: Sequence[ColumnReader]) -> Rows | None:
+        """Return the rows of `feed`, but convert them by columns, which is several times faster.
+
+        Returns None, and takes nothing, if the piece has an error or anything but rows of one line each.
+        """
+        end = self._first_line_end
+        if self._parts or self._ended or end not in ("\n", "\r\n") or any(self._force_null + self._force_not_null):
+            return None
+        block, _, rest = (self._unfinished_line + text).rpartition(end)
+        lines = block.split(end)
+        breaks = block.count("\n") + block.count("\r") + rest.count("\n") + rest.count("\r", 0, -1)
+        if not block or breaks != len(end) * (len(lines) - 1) or len(block) + len(end) + len(rest) > RECORD_CHARS_MAX:
+            return None
+        try:
+            fields = self._split_lines(block, lines)
+            if fields is None:
+                return None
+            columns = [self._read_column(fields[at :: len(readers)], read) for at, read in enumerate(readers)]
+        except SqlError:
+            return None
+        self._unfinished_line, self.chars_read = rest, self.chars_read + len(block) + len(end)
+        self.line = self._lines_read = self._lines_read + len(lines)
+        return list(zip(*columns, strict=True))
+
+    def _split_lines(self, block: str, lines: list[str]) -> list[str] | None:
+        """Return the undecoded fields of all lines of a block, or None unless each is a whole row. Raises SqlError."""
+        options = self._options
+        if END_OF_DATA in lines:
+            return None
+        if options.is_csv:
+            is_plain = options.quote not in block
+        else:  # A delimiter or a line end can be data only after a backslash.
+            is_plain = not block.endswith("\\") and not self._escaped_separator.search(block)
+        if is_plain:
+            is_whole = set(map(str.count, lines, repeat(options.delimiter))) == {len(self._columns) - 1}
+            return options.delimiter.join(lines).split(options.delimiter) if is_whole else None
+        fields: list[str] = []
+        for line in lines:
+            if self._continues(line, is_continued=False):
+                return None
+            fields += self._split(line)
+        return fields
+
+    def _read_column(self, fields: list[str], read: ColumnReader) -> list[Value]:
+        options = self._options
+        null = options.null
+        texts = [each for each in fields if each != null] if null in fields else fields
+        if (options.quote if options.is_csv else "\\") in "".join(texts):
+            texts = list(map(self._decode, texts))
+        if len(texts) == len(fields):
+            return read(texts)
+        values = iter(read(texts))
+        return [None if each == null else next(values) for each in fields]
 
     def finish(self) -> Iterator[Row]:
         """Yield the last row if it has no line end. Raises `SqlError` if the data ends inside a row."""

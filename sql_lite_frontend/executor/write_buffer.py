@@ -9,7 +9,9 @@ from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
+from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_current, locks_writes
 from argosy.sql.planner import plan
@@ -17,8 +19,8 @@ from argosy.sql.planner.check_constraints import compile_checks
 from argosy.sql.planner.stored.defaults import compile_generated_columns
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
-from argosy.sql.storage.key_encoding import encode_tuple
+from argosy.sql.storage.index_entries import IndexEncoder, columns_of, format_stored_key, is_key_too_long, tuple_getter
+from argosy.sql.storage.key_encoding import encode_keys, encode_tuple
 from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
@@ -80,9 +82,22 @@ class WriteBuffer:
         if len(self.puts) > TRANSACTION_KEYS_MAX:
             raise _too_many_writes_error()
 
-    def delete(self, key: bytes) -> None:
-        """Buffer a delete, which a put of the same key overrides."""
-        self.deletes[key] = None
+    def put_many(self, keys: list[bytes], values: list[bytes], index: Index, must_be_absent: bool) -> None:
+        """Buffer writes like as many calls of `put`."""
+        if len(keys) >= COLUMN_ROWS_MIN and len(self.puts) + len(keys) <= TRANSACTION_KEYS_MAX:
+            puts = dict(zip(keys, values, strict=True))
+            is_new = len(puts) == len(keys) and self.puts.keys().isdisjoint(keys)
+            if is_new and max(map(len, values)) <= VALUE_BYTES_MAX:
+                self.puts.update(puts)
+                if must_be_absent:
+                    self.must_be_absent.update(dict.fromkeys(puts, index))
+                return
+        for key, value in zip(keys, values, strict=True):
+            self.put(key, value, index, must_be_absent)
+
+    def delete(self, keys: list[bytes]) -> None:
+        """Buffer deletes, each of which a put of the same key overrides."""
+        self.deletes.update(dict.fromkeys(keys))
         if len(self.deletes) > TRANSACTION_KEYS_MAX:
             raise _too_many_writes_error()
 
@@ -183,8 +198,7 @@ class RowWriter:
 
     def insert(self, buffer: WriteBuffer, rows: Rows) -> Rows:
         """Buffer the insertion of complete rows that have passed `check`, and return them."""
-        for row in rows:
-            buffer.put(self.key(self._key_values(row)), self._layout.encode(row), self._primary, must_be_absent=True)
+        self._put_rows(buffer, rows, must_be_absent=True)
         self._add_index_entries(buffer, rows)
         if rows:
             buffer.last_inserted = rows[-1]
@@ -203,11 +217,14 @@ class RowWriter:
         self.check(new_rows)
         if buffer.changes is not None:
             buffer.changes.append(RowChanges(self._old_positions, rows, new_rows))
-        for each, row in zip(rows, new_rows, strict=True):
-            old, new = each[: self._key_width], self._key_values(row)
-            if new != old:
-                buffer.delete(self.key(old))
-            buffer.put(self.key(new), self._layout.encode(row), self._primary, must_be_absent=new != old)
+        old_keys = [each[: self._key_width] for each in rows]
+        if old_keys == list(map(self._key_values, new_rows)):
+            self._put_rows(buffer, new_rows, must_be_absent=False)
+        else:
+            for old, row in zip(old_keys, new_rows, strict=True):
+                if is_moved := self._key_values(row) != old:
+                    buffer.delete([self.key(old)])
+                self._put_rows(buffer, [row], must_be_absent=is_moved)
         self._delete_index_entries(buffer, rows)
         self._add_index_entries(buffer, new_rows)
         return new_rows
@@ -216,17 +233,29 @@ class RowWriter:
         """Buffer the deletion of rows, given by their old values, and return them."""
         if buffer.changes is not None:
             buffer.changes.append(RowChanges(self._old_positions, rows, []))
-        for row in rows:
-            buffer.delete(self.key(row[: self._key_width]))
+        if len(rows) < COLUMN_ROWS_MIN:
+            buffer.delete([self.key(row[: self._key_width]) for row in rows])
+        else:
+            buffer.delete(encode_keys(self._prefix, columns_of(rows)[: self._key_width]))
         self._delete_index_entries(buffer, rows)
         return rows
+
+    def _put_rows(self, buffer: WriteBuffer, rows: Rows, must_be_absent: bool) -> None:
+        """Buffer complete rows, without their index entries."""
+        if len(rows) >= COLUMN_ROWS_MIN:
+            columns = columns_of(rows)
+            keys = encode_keys(self._prefix, self._key_values(tuple(columns)))
+            if max(map(len, keys)) <= SHORT_KEY_BYTES_MAX:
+                buffer.put_many(keys, self._layout.encode_columns(columns), self._primary, must_be_absent)
+                return
+        for row in rows:
+            buffer.put(self.key(self._key_values(row)), self._layout.encode(row), self._primary, must_be_absent)
 
     def _add_index_entries(self, buffer: WriteBuffer, rows: Rows) -> None:
         """Buffer the index entries of new rows."""
         for encoder, new, _ in self._indexes:
             index, entries = encoder.index, new(rows)
-            for values in entries:
-                buffer.put(encoder.key(values), encoder.value(values), index, must_be_absent=index.unique)
+            buffer.put_many(encoder.keys(entries), encoder.values(entries), index, must_be_absent=index.unique)
             if index.deferral:
                 buffer.unchecked.setdefault(index, []).extend(encoder.unique_values(entries))
 
@@ -234,12 +263,12 @@ class RowWriter:
         """Buffer the deletion of the index entries for the old values of `rows`."""
         for encoder, _, old in self._indexes:
             assert old is not None, "an update or delete must provide the old column values"
-            is_conditional = encoder.index.unique and encoder.index.building
-            for values in old(rows):
-                key = encoder.key(values)
-                buffer.delete(key)
-                if is_conditional:
-                    buffer.conditional_deletes.setdefault(key, set()).add(encoder.value(values))
+            entries = old(rows)
+            keys = encoder.keys(entries)
+            buffer.delete(keys)
+            if encoder.index.unique and encoder.index.building:
+                for key, value in zip(keys, encoder.values(entries), strict=True):
+                    buffer.conditional_deletes.setdefault(key, set()).add(value)
 
     def key(self, values: Sequence[Any]) -> bytes:
         """Return the key of the row with these primary key values. Raises 54000 if it is too long."""

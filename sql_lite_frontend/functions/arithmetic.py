@@ -39,6 +39,8 @@ def divide(left: int, right: int) -> int:
 
 def remainder(left: int, right: int) -> int:
     """Return the remainder of two INTEGERs, with the sign of `left`."""
+    if left >= 0 < right:
+        return left % right
     return left - right * divide(left, right) if right != -1 else 0
 
 

@@ -6,12 +6,13 @@ from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
-from argosy.sql.base.datatypes.pg_types import text_decoder
+from argosy.sql.base.datatypes.pg_types import data_type, text_decoder
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
+from argosy.sql.copying.columns import column_reader
 from argosy.sql.copying.decoder import RECORD_CHARS_MAX, RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
@@ -133,6 +134,7 @@ class _TextDecoder(RowDecoder):
 
     def __init__(self, columns: Sequence[Column], options: CopyOptions, style: TextStyle) -> None:
         super().__init__(columns, options, [text_decoder(each, style.zone) for each in columns])
+        self._readers = [column_reader(data_type(each), style.zone) for each in columns]
         self.field = ""
         self._characters = codecs.getincrementaldecoder(options.encoding)()
         self._held: list[str] = []  # Pieces without a line end wait here, so that a long row is not copied for each.
@@ -148,7 +150,7 @@ class _TextDecoder(RowDecoder):
         self._held_chars += len(text)
         if final or "\n" in text or "\r" in text or self._held_chars > RECORD_CHARS_MAX:
             text, self._held, self._held_chars = "".join(self._held), [], 0
-            yield from self.feed(text)
+            yield from self.feed_columns(text, self._readers) or self.feed(text)
         if final:
             yield from self.finish()
 

@@ -100,8 +100,7 @@ def _purge_batch(
         first_rows.append(page.rows[:1])
         if first_rows[-1] != first_rows[0]:
             return 0, None
-        for key, _ in page.rows:
-            transaction.delete(key)
+        transaction.write_many({key: None for key, _ in page.rows})
         if page.resume_key is None:
             transaction.delete(marker_key)
         return len(page.rows), page.resume_key

@@ -12,10 +12,12 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.sql.base.rows import Row, Value
+from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX
+from argosy.sql.base.limits import COLUMN_ROWS_MIN
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.key_encoding import encode_tuple
+from argosy.sql.storage.key_encoding import encode_keys, encode_tuple
 from argosy.sql.storage.long_keys import stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
@@ -34,6 +36,11 @@ def tuple_getter(positions: Sequence[int]) -> Callable[[Row], Row]:
         (only,) = positions
         return lambda row: (row[only],)
     return itemgetter(*positions)
+
+
+def columns_of(rows: Rows) -> list[list[Value]]:
+    """Return the columns of one or more rows."""
+    return [list(map(itemgetter(position), rows)) for position in range(len(rows[0]))]
 
 
 def entry_layout(table: Table, index: Index) -> RowLayout:
@@ -86,6 +93,23 @@ class IndexEncoder:
     def key(self, values: Row) -> bytes:
         """Return the key under which the entry is stored."""
         return stored_key(self._full_key(values))
+
+    def keys(self, entries: Rows) -> list[bytes]:
+        """Return the result of `key` for each entry."""
+        if len(entries) < COLUMN_ROWS_MIN:
+            return list(map(self.key, entries))
+        columns = columns_of(entries)
+        indexed = columns[: self._width]
+        if self.index.unique and not self.index.nulls_not_distinct and any(None in each for each in indexed):
+            return list(map(self.key, entries))
+        keys = encode_keys(self.prefix, indexed if self.index.unique else columns)
+        return keys if max(map(len, keys)) <= SHORT_KEY_BYTES_MAX else list(map(stored_key, keys))
+
+    def values(self, entries: Rows) -> list[bytes]:
+        """Return the result of `value` for each entry."""
+        if len(entries) < COLUMN_ROWS_MIN:
+            return list(map(self._layout.encode, entries))
+        return self._layout.encode_columns(columns_of(entries))
 
     def full_keys(self, entries: KeyValues) -> list[bytes]:
         """Return the keys that stored entries would have if keys had no size limit."""

@@ -29,7 +29,8 @@ Every encoded value is self-delimiting. If one tuple is a prefix of another, so 
 leading columns form one span.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from itertools import repeat
 
 from argosy.ranges.base.keys import POSTGRES_DEFAULTS
 from argosy.sql.base.arrays import Array
@@ -41,6 +42,7 @@ from argosy.sql.base.datatypes.keys import (
     NULL,
     NULL_ELEMENT,
     encode_integer,
+    encode_integers,
     encode_real,
 )
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
@@ -77,6 +79,15 @@ def encode_value(value: Value) -> bytes:
 def encode_tuple(values: Iterable[Value]) -> bytes:
     """Encode a sequence of values by concatenation."""
     return b"".join([ENCODERS[type(value)](value) for value in values])
+
+
+def encode_keys(prefix: bytes, columns: Sequence[Sequence[Value]]) -> list[bytes]:
+    """Return `prefix` followed by the result of `encode_tuple`, for each row of these columns."""
+    encoded = [
+        encode_integers(each) if set(map(type, each)) == {int} else [ENCODERS[type(value)](value) for value in each]
+        for each in columns
+    ]
+    return list(map(b"".join, zip(repeat(prefix), *encoded)))
 
 
 def index_prefix(table_id: int, index_id: int) -> bytes:

@@ -14,6 +14,8 @@ the layout of its own version.
 
 from collections.abc import Sequence
 from functools import lru_cache
+from itertools import repeat
+from operator import add, is_
 from struct import Struct, calcsize
 from typing import NamedTuple
 
@@ -91,6 +93,29 @@ class RowLayout:
             end += len(stored)
             parts[position] = end
         return self._struct.pack(header, *parts) + b"".join(data)
+
+    def encode_columns(self, columns: Sequence[Sequence[Value]]) -> list[bytes]:
+        """Return the result of `encode` for each row of these columns. Only a NULL costs Python code of its own."""
+        parts, count = list(columns), len(columns[0])
+        nulls: dict[int, int] = {}
+        for position, column in enumerate(columns):
+            if any(map(is_, column, repeat(None))):
+                parts[position] = filled = list(column)
+                for row in [row for row, value in enumerate(column) if value is None]:
+                    nulls[row] = nulls.get(row, 0) | 1 << position
+                    filled[row] = NULL_PLACEHOLDERS[self.types[position]]
+        headers = [self.no_nulls_header] * count
+        for row, bits in nulls.items():
+            headers[row] = self._version_byte + bits.to_bytes(self.header_size - 1, "little")
+        for position, encoder in self._encoders:
+            parts[position] = list(map(encoder, parts[position]))
+        data = [parts[position] for position in self._variable_positions]
+        ends: list[int] = []
+        for position in self._variable_positions:
+            sizes = map(len, parts[position])
+            parts[position] = ends = list(map(add, ends, sizes) if ends else sizes)
+        fixed = map(self._struct.pack, headers, *parts)
+        return list(map(b"".join, zip(fixed, *data, strict=True)) if data else fixed)
 
     def unpacker(self, wanted: Sequence[int]) -> tuple[Struct, dict[int, tuple[int, int]]]:
         """Return a Struct that unpacks the header and the `wanted` columns, and where to find each column.

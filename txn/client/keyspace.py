@@ -1,6 +1,9 @@
 """Keyspace prefixes, and the size limits of keys and values."""
 
+from collections.abc import Collection
+
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
+from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
 
 
@@ -22,6 +25,13 @@ class Keyspace:
                 f"key too long: {len(key)} bytes (the limit is {KEY_BYTES_MAX}, and each zero byte counts twice)"
             )
         return self.prefix + key
+
+    def range_keys(self, keys: Collection[bytes]) -> list[bytes]:
+        """Return the result of `range_key` for each key."""
+        if len(keys) > 8 and set(map(type, keys)) == {bytes} and max(map(len, keys)) <= SHORT_KEY_BYTES_MAX:
+            prefix = self.prefix
+            return [prefix + key for key in keys]
+        return [self.range_key(key) for key in keys]
 
     def range_bound(self, key: bytes | None) -> bytes:
         """Return the range key for a span's start or end. None stands for the end of the keyspace."""
@@ -48,6 +58,10 @@ class RedirectingKeyspace(Keyspace):
         """Validate a key and return its range key. Raises BadInput."""
         is_moved = key.startswith(self._moved) and not key.startswith(self._exempt)
         return super().range_key(self._target + key if is_moved else key)
+
+    def range_keys(self, keys: Collection[bytes]) -> list[bytes]:
+        """Return the result of `range_key` for each key."""
+        return [self.range_key(key) for key in keys]
 
 
 def check_value(value: bytes) -> None:

@@ -121,8 +121,8 @@ class KvTransaction:
     def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
         """Buffer several writes, where None means delete. If this raises BadInput, none of them is buffered."""
         state = self._state
-        key_of, writes = self._keyspace.range_key, self._mutable_writes()
-        new_writes = {key_of(key): value for key, value in changes.items()}
+        writes = self._mutable_writes()
+        new_writes = dict(zip(self._keyspace.range_keys(changes), changes.values(), strict=True))
         size = 0
         for value in new_writes.values():
             if value is not None:

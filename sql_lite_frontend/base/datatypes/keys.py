@@ -4,6 +4,7 @@ Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded te
 """
 
 import struct
+from collections.abc import Sequence
 from decimal import Decimal
 
 NULL = b"\x01"
@@ -16,6 +17,9 @@ EXPONENT_ZERO = 0x8000
 TEXT, BLOB = b"\x48", b"\x49"
 ARRAY, ARRAY_END, NULL_ELEMENT = b"\x50", b"\x01", b"\x51"  # The last two sort before and after every element.
 ESCAPED_ZERO, ESCAPED_ONE, END = b"\x01\x02", b"\x01\x03", b"\x01\x01"
+# By the bit length of an integer that is not negative: the size of its encoding, and its tag in the first byte of that.
+_SIZES_BY_BITS = [1 + (bits + 7) // 8 for bits in range(65)]
+_TAGS_BY_BITS = [(INTEGER_ZERO + size - 1) << 8 * (size - 1) for size in _SIZES_BY_BITS]
 _uint64 = struct.Struct(">Q")
 _double = struct.Struct(">d")
 
@@ -26,6 +30,15 @@ def encode_integer(value: int) -> bytes:
     if value >= 0:
         return TAG_BYTES[INTEGER_ZERO + size] + value.to_bytes(size, "big")
     return TAG_BYTES[INTEGER_ZERO - size] + (value + (1 << (8 * size)) - 1).to_bytes(size, "big")
+
+
+def encode_integers(values: Sequence[int]) -> list[bytes]:
+    """Return the result of `encode_integer` for each of one or more values."""
+    low, high = min(values), max(values)
+    if low < 0 or high >> 64:
+        return list(map(encode_integer, values))
+    tags, sizes = _TAGS_BY_BITS, _SIZES_BY_BITS
+    return [(tags[bits := value.bit_length()] | value).to_bytes(sizes[bits], "big") for value in values]
 
 
 def decode_integer(encoded: bytes) -> int:

@@ -75,8 +75,8 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
 
 def unique_entries(table: Table, encoder: IndexEncoder, rows: Rows) -> dict[bytes, bytes | None]:
     """Encode the values of index entries. Raises 23505 if two of them have the same key."""
-    keys = list(map(encoder.key, rows))
-    entries: dict[bytes, bytes | None] = dict(zip(keys, map(encoder.value, rows), strict=True))
+    keys = encoder.keys(rows)
+    entries: dict[bytes, bytes | None] = dict(zip(keys, encoder.values(rows), strict=True))
     if len(entries) < len(keys):
         duplicate = next(key for key, count in Counter(keys).items() if count > 1)
         raise duplicate_key_error(table, encoder.index, entries[duplicate] or b"")

@@ -31,7 +31,7 @@ class LoadBuffer:
         """Buffer writes, where None means delete."""
         writes = self.writes
         if undoable:
-            self.journal.append((list(changes), {key: writes[key] for key in changes if key in writes}))
+            self.journal.append((list(changes), {key: writes[key] for key in filter(writes.__contains__, changes)}))
         writes.update(changes)
         self.size += sum(map(len, changes)) + sum(map(len, filter(None, changes.values())))
         self.size += KEY_OVERHEAD_BYTES * len(changes)

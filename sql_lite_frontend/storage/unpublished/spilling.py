@@ -4,10 +4,14 @@ A batch reads only the leases on its keys. Most batches commit at their `start_t
 (rule C1), and so in one phase.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator
 from functools import partial
+from itertools import accumulate
+from operator import add, length_hint
 
 from argosy.node.base.coroutine import Coro, Gather
+from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.unpublished.buffer import Changes
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, holds_leases
@@ -18,26 +22,39 @@ from argosy.txn.protocol.errors import Aborted
 CONCURRENCY = 4
 
 
-def write_in_batches(database: KvDatabase, prefixes: tuple[bytes, ...], changes: Changes) -> Coro[None]:
-    """Apply changes to keys with the leased `prefixes`, in many small transactions.
+def write_in_batches(
+    database: KvDatabase, prefixes: tuple[bytes, ...], keys: list[bytes], changes: Changes
+) -> Coro[None]:
+    """Apply changes to keys with the leased `prefixes`, in many small transactions. `keys` lists them in order.
 
     Raises OutcomeUnknown, Unavailable or Aborted. A revoked lease causes Aborted.
     """
-    batches = _batches(changes)
+    batches = _batches(keys, changes)
 
     def worker() -> Coro[None]:
         try:
-            for keys in batches:
-                range_keys = [database.keyspace.prefix + key for key in keys]
-                for group in (yield from database.router.batch_by_range(range_keys, bytes, len, BULK_BATCH_BYTES)):
-                    batch = {key[1:]: changes[key[1:]] for key in group}
-                    if not (yield from database.run(partial(_write_if_leased, prefixes, batch))):
+            for batch_keys, values in batches:
+                first = 0
+                while first < len(batch_keys):
+                    last = yield from _end_of_range(database, batch_keys, first)
+                    part = dict(zip(batch_keys[first:last], values[first:last], strict=True))
+                    if not (yield from database.run(partial(_write_if_leased, prefixes, part))):
                         raise Aborted(REVOKED_MESSAGE)
+                    first = last
         finally:
             for _ in batches:  # After a failure, the other workers stop once their current batch is done.
                 pass
 
     yield from Gather(tuple(worker() for _ in range(CONCURRENCY)))
+
+
+def _end_of_range(database: KvDatabase, keys: list[bytes], first: int) -> Coro[int]:
+    """Return the position of the first later key that is in another range, as far as that is known."""
+    router, space = database.router, database.keyspace.prefix
+    descriptor = router.range_cache.find(space + keys[first])
+    if descriptor is None:
+        descriptor = yield from router.locate(space + keys[first], RPC_TIMEOUT_SECONDS_MAX)
+    return len(keys) if descriptor is None else bisect_left(keys, descriptor.end, first + 1, key=space.__add__)
 
 
 def _write_if_leased(prefixes: tuple[bytes, ...], changes: Changes, transaction: KvTransaction) -> Coro[bool]:
@@ -49,17 +66,16 @@ def _write_if_leased(prefixes: tuple[bytes, ...], changes: Changes, transaction:
     return is_leased
 
 
-def _batches(changes: Changes) -> Iterator[list[bytes]]:
-    batch: list[bytes] = []
-    size = 0
-    for key in sorted(changes):
-        batch.append(key)
-        size += len(key) + len(changes[key] or b"")
-        if size >= BULK_BATCH_BYTES or len(batch) == BULK_BATCH_ROWS:
-            yield batch
-            batch, size = [], 0
-    if batch:
-        yield batch
+def _batches(keys: list[bytes], changes: Changes) -> Iterator[tuple[list[bytes], list[bytes | None]]]:
+    """Yield the keys and the values of each batch."""
+    for start in range(0, len(keys), BULK_BATCH_ROWS):
+        part = keys[start : start + BULK_BATCH_ROWS]
+        values = list(map(changes.__getitem__, part))
+        offsets, first = [0, *accumulate(map(add, map(len, part), map(length_hint, values)))], 0
+        while first < len(part):
+            last = bisect_left(offsets, offsets[first] + BULK_BATCH_BYTES, first)
+            yield part[first:last], values[first:last]
+            first = last
 
 
 def revert(database: KvDatabase, prefix: bytes, snapshot: KvTransaction | None) -> Coro[None]:
@@ -76,4 +92,4 @@ def revert(database: KvDatabase, prefix: bytes, snapshot: KvTransaction | None) 
             changes[key] = value
             if new_rows.get(key) == value:
                 del changes[key]
-        yield from write_in_batches(database, (prefix,), changes)
+        yield from write_in_batches(database, (prefix,), sorted(changes), changes)

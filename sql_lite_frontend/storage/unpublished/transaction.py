@@ -98,6 +98,10 @@ class LoadingTransaction:
         """Return whether `key` is in unpublished storage."""
         return key.startswith(self._prefixes)
 
+    def _are_unpublished(self, first: bytes, last: bytes) -> bool:
+        """Return whether one unpublished prefix covers all keys from `first` to `last`."""
+        return any(first.startswith(each) and last.startswith(each) for each in self._prefixes)
+
     def published_view(self, key: bytes) -> KvTransaction | None:
         """Return the wrapped transaction, which serves all reads of published storage, unless `key` is unpublished."""
         return None if self.is_unpublished(key) else self._inner
@@ -136,9 +140,10 @@ class LoadingTransaction:
     def write_many(self, changes: Changes) -> None:
         """Buffer all of the writes or none. Only those to published storage count towards the transaction's limits."""
         prefixes = self._prefixes
-        published = {key: value for key, value in changes.items() if not key.startswith(prefixes)}
-        if published:
-            self._inner.write_many(published)
+        if changes and not self._are_unpublished(min(changes), max(changes)):
+            published = {key: value for key, value in changes.items() if not key.startswith(prefixes)}
+            if published:
+                self._inner.write_many(published)
             changes = {key: value for key, value in changes.items() if key not in published}
         if changes:
             self._buffer.write(changes, undoable=bool(self._marks))
@@ -186,6 +191,10 @@ class LoadingTransaction:
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order."""
         keys, prefixes, writes, spilled = list(keys), self._prefixes, self._buffer.writes, self._buffer.spilled
+        if keys and self._are_unpublished(first := min(keys), last := max(keys)):
+            index = index_prefix_of(first)
+            if spilled is None or (last.startswith(index) and first > self._highest.get(index, b"")):
+                return list(map(writes.get, keys))
         found: dict[bytes, bytes | None] = {}
         if published := [key for key in keys if not key.startswith(prefixes)]:
             found.update(zip(published, (yield from self._inner.get_many(published)), strict=True))
@@ -254,6 +263,7 @@ class LoadingTransaction:
             raise Aborted("an earlier statement was interrupted while it stored rows; retry the transaction")
         self._broken = True
         writes = self._buffer.writes
+        keys = sorted(writes)
         try:
             if self._diverged:
                 for prefix in filter(self.is_unpublished, self._leased):
@@ -261,11 +271,11 @@ class LoadingTransaction:
             if new := [each for each in self._prefixes if each not in self._leased]:
                 self._leased += new
                 yield from self.database.run(partial(take_leases, new, self.start_ts))
-            yield from write_in_batches(self.database, self._prefixes, writes)
+            yield from write_in_batches(self.database, self._prefixes, keys, writes)
             snapshot = yield from self._snapshot()
         except OutcomeUnknown as error:
             raise Aborted("the cluster did not respond while rows were stored; retry the transaction") from error
-        self._record_highest(sorted(writes))
+        self._record_highest(keys)
         self._buffer, self._diverged, self._broken = LoadBuffer(snapshot), False, False
 
     def _snapshot(self) -> Coro[KvTransaction]:

@@ -12,8 +12,10 @@ from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression.nodes import Field
+from argosy.sql.storage.index_entries import columns_of
 from argosy.sql.storage.key_encoding import (
     PRIMARY_INDEX_ID,
+    encode_keys,
     encode_tuple,
     encode_value,
     index_prefix,
@@ -126,3 +128,18 @@ def test_encodings_match_the_stored_format():
     assert RowLayout([Type.INTEGER, Type.TEXT, Type.NUMERIC]).encode((1, None, Decimal("2.5"))) == (
         b"\x01\x02" + struct.pack("<qII", 1, 0, 3) + b"2.5"
     )
+
+
+@settings(deadline=None, max_examples=50)
+@given(st.data())
+def test_columns_are_encoded_like_their_rows(data):
+    kinds = data.draw(st.lists(st.sampled_from(list(STRATEGIES)), min_size=1, max_size=10))
+    rows = data.draw(st.lists(st.tuples(*(st.none() | STRATEGIES[kind] for kind in kinds)), min_size=1, max_size=4))
+    layout = RowLayout(kinds)
+    assert layout.encode_columns(columns_of(rows)) == list(map(layout.encode, rows))
+    assert encode_keys(b"p", columns_of(rows)) == [b"p" + encode_tuple(row) for row in rows]
+
+
+def test_a_column_of_integers_has_the_keys_of_each_length():
+    column = [(1 << bits) + step for bits in range(63) for step in (-1, 0)]
+    assert encode_keys(b"", [column]) == list(map(encode_value, column))

@@ -20,12 +20,10 @@ from argosy.node.protocol.events import Hello, PeerRole
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
-from argosy.node.raftstore.store import Store
 from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, DataDir, StoredIdentity, open_data_dir
 from argosy.node.storage.integrity.repair import open_state_store
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
-from argosy.node.transport import tls
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
 from argosy.node.transport.handshake import foreign_node_message
 from argosy.node.transport.resolver import DnsResolver
@@ -36,8 +34,6 @@ from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime import remote
-from argosy.runtime.join import request_join
-from argosy.runtime.wiring import FIRST_NODE, bootstrap_data, build_store
 from argosy.txn.protocol.config import DEFAULT_RETENTION, Retention
 
 INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a closed port within this period (node/transport/redial.py).
@@ -78,6 +74,11 @@ def validate_options(options: NodeOptions) -> None:
         require_labels(options.labels)
     except ValueError as error:
         raise NodeError(str(error)) from error
+
+
+def _import_wiring() -> None:
+    """Import the logic of a node. That takes about as long as the start of the writer process, so they overlap."""
+    import argosy.runtime.wiring  # noqa: F401
 
 
 def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
@@ -134,7 +135,7 @@ class LocalNode:
         self, options: NodeOptions, settings: NodeSettings, on_event: Callable[..., None], inspect_first: bool
     ) -> None:
         validate_options(options)
-        contexts = None if options.tls_dir is None else tls.TlsContexts(options.tls_dir, is_node=True)
+        contexts = remote.load_tls(options.tls_dir, is_node=True)
         clock, resolver = Clock(), DnsResolver()
         self._closers.append(resolver.close)
         transport = Transport(lambda: self._hello(), contexts, resolver, on_event)
@@ -144,7 +145,7 @@ class LocalNode:
         directory = self._open_directory(options)
         self._listen_local(directory, options)
         state_store = self._state_store = open_state_store(
-            directory.state_path, self.event_loop.notify, affected_groups, inspect_first
+            directory.state_path, self.event_loop.notify, affected_groups, inspect_first, _import_wiring
         )
         self.is_new = directory.identity is None or not directory.identity.cluster
         # After a crash, skip the flush, as a power cut would.
@@ -155,19 +156,28 @@ class LocalNode:
         stored = self._load_identity(directory, state_store, options)
         log_store = LogStore(directory.log_path, self.event_loop.notify)
         self._closers.append(log_store.close)
+        self._start_store(directory, stored, log_store, options, settings)
+
+    def _start_store(
+        self, directory: DataDir, stored: StoredIdentity, log_store: LogStore, options: NodeOptions,
+        settings: NodeSettings,
+    ) -> None:  # fmt: skip
+        from argosy.runtime.wiring import build_store
+
+        state_store = self._state_store
         self.identity = NodeIdentity(stored.cluster, stored.node, stored.incarnation, stored.address, options.labels)
 
         def save_pd_members(routes: tuple[tuple[int, str], ...]) -> None:
             assert directory.identity is not None, "a running node must have an identity"
             directory.write_identity(replace(directory.identity, routes=routes))
 
-        self.store: Store = build_store(
+        self.store = build_store(
             self.identity,
             log_store,
             state_store,
             random.Random(os.urandom(16)).random,
             settings,
-            clock.now(),
+            self.event_loop.clock.now(),
             wall_time,
             stored.routes or ((stored.node, stored.address),),
             save_pd_members,
@@ -179,7 +189,7 @@ class LocalNode:
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_conflict(directory))
         self.event_loop.attach(self.store, log_store, state_store)
-        self._closers.append(transport.disconnect_all)  # This runs first, because the flush can be slow.
+        self._closers.append(self.event_loop.transport.disconnect_all)  # This runs first; the flush can be slow.
 
     def _check_voters(self, options: NodeOptions, directory: DataDir) -> None:
         """Require an address if a replica has a voter on another node. The stored routes show that a little later."""
@@ -220,6 +230,8 @@ class LocalNode:
 
     def _load_identity(self, directory: DataDir, state_store: StateStore, options: NodeOptions) -> StoredIdentity:
         """Return the node's identity: the stored one, or a new one from bootstrapping or joining a cluster."""
+        from argosy.runtime.wiring import FIRST_NODE, bootstrap_data
+
         stored = directory.identity
         names = [name for name, _ in options.labels]
         if (stored is None or not stored.cluster) and len(set(names)) < len(names):
@@ -285,6 +297,8 @@ class LocalNode:
 
     def _join(self, directory: DataDir, options: NodeOptions) -> StoredIdentity:
         """Ask the cluster for a node id. The join token is persisted first, so a repeated request gets the same id."""
+        from argosy.runtime.join import request_join
+
         stored = directory.identity
         if options.join is None:
             raise DirectoryError(

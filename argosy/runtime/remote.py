@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from os import PathLike
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from argosy.api.sync import Database
 from argosy.node.base.clock import Clock
@@ -22,7 +22,6 @@ from argosy.node.base.fork import fork_registry
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.protocol.events import Connected, Disconnected, Hello, PeerRole
-from argosy.node.transport import tls
 from argosy.node.transport.address import parse_address_list
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
@@ -35,6 +34,9 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import Unavailable
 
+if TYPE_CHECKING:
+    from argosy.node.transport.tls import TlsContexts
+
 CONNECT_TIMEOUT_SECONDS = 5.0  # timeout for the first reply
 ADMIN_TIMEOUT_SECONDS = 10.0  # timeout for an admin request to the placement driver
 DIAL_FAILURES_MAX = 256
@@ -45,6 +47,15 @@ INHERITED_MESSAGE = (
     "new one after the fork"
 )
 StrPath = str | PathLike[str]
+
+
+def load_tls(tls_dir: str | PathLike[str] | None, name: str = "node", is_node: bool = False) -> "TlsContexts | None":
+    """Return the TLS contexts of a directory, if there is one. Only then is OpenSSL loaded. Raises `NodeError`."""
+    if tls_dir is None:
+        return None
+    from argosy.node.transport.tls import TlsContexts
+
+    return TlsContexts(tls_dir, name, is_node)
 
 
 class ClusterConnection:
@@ -74,7 +85,7 @@ class ClusterConnection:
         """
         seeds = [str(addresses)] if isinstance(addresses, Path) else list(dict.fromkeys(parse_address_list(addresses)))
         self._seeds = seeds
-        contexts = None if tls_dir is None else tls.TlsContexts(tls_dir, cert_name)
+        contexts = load_tls(tls_dir, cert_name)
         self.addresses = str(addresses)
         self.connect_timeout = timeout or CONNECT_TIMEOUT_SECONDS
         self.clock = Clock()
@@ -280,7 +291,7 @@ def probe_nodes(
 ) -> list[tuple[Hello, bytes | None]]:
     """Dial the nodes in parallel, and return the handshake and certificate of each one that answers in time."""
     clock, resolver = Clock(), DnsResolver()
-    contexts = None if tls_dir is None else tls.TlsContexts(tls_dir, cert_name)
+    contexts = load_tls(tls_dir, cert_name)
     transport = Transport(lambda: Hello(PeerRole.CLIENT, b"", 0, 0, "", ()), contexts, resolver)
     deadline, failed = clock.now() + timeout, 0
     peers: list[tuple[Hello, bytes | None]] = []

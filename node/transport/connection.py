@@ -1,6 +1,6 @@
 """The state of one connection: its socket, frame decoder, outgoing buffers and TLS session."""
 
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from argosy.node.base.config import OUTBOX_BYTES_MAX
 from argosy.node.base.errors import Malformed, VersionMismatch
@@ -8,7 +8,9 @@ from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
 from argosy.node.protocol.events import FrameKind, Hello
 from argosy.node.transport.frame import FrameDecoder, encode_frame
 from argosy.node.transport.handshake import HELLO_BYTES_MAX
-from argosy.node.transport.tls import TlsPipe
+
+if TYPE_CHECKING:
+    from argosy.node.transport.tls import TlsPipe
 
 # OpenSSL's memory buffer never shrinks, so each connection would keep as much as the largest amount encrypted at once.
 ENCRYPT_CHUNK_BYTES: Final = 256 << 10

@@ -65,6 +65,10 @@ class TlsContexts:
         self._reload_if_changed()
         return self._client_context
 
+    def new_pipe(self, server_side: bool) -> "TlsPipe":
+        """Return the TLS session of a new connection."""
+        return TlsPipe(self.server_context if server_side else self.client_context, server_side)
+
     def _reload_if_changed(self) -> None:
         signature = file_signature(self._paths)
         if signature != self._signature:

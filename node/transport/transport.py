@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from argosy.node.base.config import HANDSHAKE_TIMEOUT_SECONDS, SEND_STALL_SECONDS
 from argosy.node.base.errors import Malformed
@@ -61,7 +61,9 @@ from argosy.node.transport.sockets import (
     resolve_blocking,
     start_connect,
 )
-from argosy.node.transport.tls import TlsContexts, TlsPipe
+
+if TYPE_CHECKING:  # A process without TLS does not load OpenSSL.
+    from argosy.node.transport.tls import TlsContexts
 
 RECEIVED_BYTES_MAX: Final = 256 << 10  # The limit of one recv call.
 REFUSAL_LOG_INTERVAL_SECONDS: Final = 10.0  # The minimum time between log lines about surplus clients.
@@ -85,7 +87,7 @@ class Transport:
     def __init__(
         self,
         hello: Callable[[], Hello],
-        tls: TlsContexts | None = None,
+        tls: "TlsContexts | None" = None,
         resolve: ResolveFunction = resolve_blocking,
         log: Callable[..., None] = lambda event, **fields: None,
     ) -> None:
@@ -231,7 +233,7 @@ class Transport:
             conn.socket = sock
             conn.is_local_client = listener is self._local_listener
             if self.tls is not None and not conn.is_local_client:
-                conn.tls = TlsPipe(self.tls.server_context, server_side=True)
+                conn.tls = self.tls.new_pipe(server_side=True)
             self._poller.register(sock, READ, conn)
 
     # -- dialing -----------------------------------------------------------------------------------------------------
@@ -324,7 +326,7 @@ class Transport:
         if self.tls is None:
             self._enqueue_frame(conn, FrameKind.HELLO, encode_hello(replace(self._hello(), expected_node=conn.node)))
         else:
-            conn.tls = TlsPipe(self.tls.client_context, server_side=False)
+            conn.tls = self.tls.new_pipe(server_side=False)
             self._on_data(conn, b"")  # The dialer starts the TLS handshake.
 
     def _expire_handshakes(self, now: float) -> None:

@@ -33,7 +33,7 @@ connection.close()"""
 def test_helper_processes_do_not_import_the_client_api():
     code = (
         "import argosy.node.storage.state.writer_process, sys; "
-        "print([name for name in sys.modules if name.startswith('argosy.txn')])"
+        "print([name for name in sys.modules if name.startswith(('argosy.txn', 'argosy.node.protocol', 'logging'))])"
     )
     assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
 
@@ -74,6 +74,23 @@ connection.execute("SELECT upper('a')")
 connection.close()
 print([name for name in {libraries} if name in sys.modules])"""
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n[]\n"
+
+
+def test_embedded_use_and_scripts_do_not_import_what_they_do_not_need(tmp_path):
+    path = str(tmp_path / "data")
+    code = f"""import argosy, sys
+with argosy.open({path!r}) as db:
+    db["key"] = "value"
+print([name for name in ("ssl", "shutil", "tempfile", "argosy.sql", "argosy.runtime.join") if name in sys.modules])
+from argosy.cli import main
+main(["sql", "--data", {path!r}, "-c", "SELECT 1"], standalone_mode=False)
+print([name for name in ("ssl", "trio", "rich.console", "prompt_toolkit") if name in sys.modules])"""
+    assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n1\n[]\n"
+
+
+def test_local_node_leaves_the_logic_of_a_node_until_its_writer_is_starting():
+    code = "import argosy.runtime.embedded, sys; print('argosy.node.raftstore.store' in sys.modules)"
+    assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
 
 
 def test_sync_api_and_status_command_do_not_import_trio(tmp_path):

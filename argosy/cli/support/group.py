@@ -1,5 +1,7 @@
 """The top-level click group, which imports commands on demand and reports expected errors."""
 
+import atexit
+import gc
 import sys
 from collections import UserDict
 from collections.abc import Mapping
@@ -11,6 +13,7 @@ from click.shell_completion import CompletionItem
 
 from argosy.cli.support.streams import flush, flushed_on_exit
 from argosy.node.base.errors import NodeError
+from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD
 from argosy.txn.protocol.errors import OPERATION_ERRORS, OutcomeUnknown
 
 
@@ -44,8 +47,15 @@ class CliGroup(click.Group):
 
     def main(self, *arguments: Any, **named: Any) -> Any:
         """Run the command line, without printing an error if the reader of the output has gone away."""
-        with flushed_on_exit():
-            return super().main(*arguments, **named)
+        # Imports create many objects and no garbage. Collections during them, and at the exit, would be wasted.
+        thresholds = gc.get_threshold()
+        gc.set_threshold(GEN0_THRESHOLD)
+        atexit.register(gc.freeze)
+        try:
+            with flushed_on_exit():
+                return super().main(*arguments, **named)
+        finally:
+            gc.set_threshold(*thresholds)
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command, and turn errors that the user can act on into one line and exit status 1."""

@@ -6,10 +6,8 @@ reads format 1, so every environment is opened with the 0.9 engine, and a file i
 """
 
 import errno
-import logging
 import os
 import resource
-import shutil
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -33,8 +31,6 @@ STATE_MAP_DIVISOR: Final = 3
 LOG_MAP_DIVISOR: Final = 4
 META_PAGES: Final = 2
 CONVERTED_BYTES_PER_COMMIT: Final = 16 << 20
-
-_log = logging.getLogger("argosy")
 
 
 def map_size(directory: str | Path, divisor: int) -> int:
@@ -109,9 +105,13 @@ def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
     """
     if not _has_format_3(directory / DATA_FILE):
         return
-    _log.warning("converting %s from LMDB data format 3 to format 1; this happens once", directory / DATA_FILE)
-    from lmdb.verify import VerifyError, verify  # Only this rare path needs the module.
+    import logging  # The writer process needs these modules only on this rare path.
+    import shutil
 
+    from lmdb.verify import VerifyError, verify
+
+    message = "converting %s from LMDB data format 3 to format 1; this happens once"
+    logging.getLogger("argosy").warning(message, directory / DATA_FILE)
     copy_dir = directory / "converted"
     try:
         problems = verify(str(directory))  # type: ignore[no-untyped-call]

@@ -17,13 +17,15 @@ import sys
 from collections import deque
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from argosy.node.base.clock import Clock, ClockPort
 from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
 from argosy.node.base.files import preallocate, sync_data
-from argosy.node.protocol.requests import CommandRequest
 from argosy.node.storage.disk.ballast import Ballast
+
+if TYPE_CHECKING:  # The writer process imports this module, and needs none of the protocol.
+    from argosy.node.protocol.requests import CommandRequest
 
 SMALL_DISK_RESERVE_DIVISOR = 8  # On a small disk, the reserve is this fraction of its size.
 LOG_RESERVE_DIVISOR = 4  # The log store needs less, because it keeps only entries that are not flushed yet.
@@ -223,7 +225,7 @@ def disk_monitor_of(component: object) -> DiskSpaceMonitor | None:
     return getattr(component, "space", None)
 
 
-def command_rejection_reason(state: object, group_id: int, message: CommandRequest) -> str:
+def command_rejection_reason(state: object, group_id: int, message: "CommandRequest") -> str:
     """Return why a leader rejects a command for lack of disk space, or an empty string.
 
     Three kinds of command are exempt. Those of the placement driver are small, and everything else depends on them. A

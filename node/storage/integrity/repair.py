@@ -9,7 +9,6 @@ other copy exists, so the node refuses to start and nothing is changed.
 import fcntl
 import logging
 import os
-import shutil
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import count
@@ -61,12 +60,16 @@ class DamagedReplicas(NamedTuple):
 
 
 def open_state_store(
-    path: Path, notify: Callable[[object], None], find_affected: FindAffected, inspect_first: bool = False
+    path: Path,
+    notify: Callable[[object], None],
+    find_affected: FindAffected,
+    inspect_first: bool = False,
+    meanwhile: Callable[[], None] | None = None,
 ) -> StateStore:
     """Open a state store, after an upgrade or a repair if it needs one. Raises `DiskError`."""
     if not (inspect_first or is_suspect(path)):
         try:
-            return StateStore(path, notify)
+            return StateStore(path, notify, meanwhile=meanwhile)
         except UpgradeNeeded:
             pass
     repair_or_upgrade(path, find_affected)
@@ -142,6 +145,8 @@ def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target:
             [name for name in names if name.endswith(".mdb") or name == MARKER_FILE] if Path(directory) == path else []
         )
 
+    import shutil  # It loads the compression libraries, which an ordinary start does not need.
+
     partial = target.with_name(f"{target.name}.partial")
     try:
         partial.mkdir(mode=0o700)
@@ -204,6 +209,8 @@ def _add_digests(path: Path) -> None:
 
 
 def _rebuild(path: Path, inspection: Inspection, quarantined: dict[int, Span]) -> None:
+    import shutil
+
     directory, file = path / "rebuild", path / "data.mdb"
     problem = inspection.problem or "its rows differ from those of the other replicas"
     _log.error("%s is corrupt: %s; copying the intact rows to a new file", file, problem)

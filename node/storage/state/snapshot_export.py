@@ -13,7 +13,6 @@ import gc
 import os
 import socket
 import sys
-import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from operator import itemgetter
@@ -101,6 +100,8 @@ class SnapshotExport:
     def start(self) -> None:
         """Hand the export to the child. Raises `OSError`."""
         self._attempts += 1
+        import tempfile  # Most processes never export a snapshot.
+
         self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115  # `ChunkFile` closes it.
         try:
             self._client.submit(encode_plain((*self._job, self._attempts > 1)), self._file.fileno())

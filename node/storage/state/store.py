@@ -48,12 +48,16 @@ class StateStore(StateReader):
     """
 
     def __init__(
-        self, path: str | Path, notify: Callable[[object], None], writer_class: type[WriterClient] = WriterClient
+        self,
+        path: str | Path,
+        notify: Callable[[object], None],
+        writer_class: type[WriterClient] = WriterClient,
+        meanwhile: Callable[[], None] | None = None,
     ) -> None:
         """Create or open the state store in `path`, and start its writer. Raises `DiskError`.
 
         This waits for an earlier writer process to exit. `notify` receives the events that occur outside `pump`.
-        `writer_class` is `WriterClient` or a subclass of it.
+        `writer_class` is `WriterClient` or a subclass of it. `meanwhile` is called while the new writer starts.
         """
         super().__init__()
         self._notify = notify
@@ -83,6 +87,8 @@ class StateStore(StateReader):
             raise DiskError(f"the state store {self._path} cannot be opened: {error}") from error
         fork_registry.add(self)  # From here on, a forked child would keep the writer's pipe open.
         try:
+            if meanwhile is not None:
+                meanwhile()
             self._sequence = self._await_writer_hello()
             self._trees = StateTrees(self._path, readonly=True, map_bytes=self._writer.map_bytes)
             self._initial_replica_states = self._trees.read_replica_states()

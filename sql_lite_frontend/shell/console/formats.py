@@ -12,10 +12,6 @@ from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from io import StringIO
 
-from rich.console import Console
-from rich.table import Table
-from rich.text import Text
-
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.rows import Rows, Value
@@ -59,6 +55,10 @@ def format_table(columns: Sequence[str], batches: Iterator[Rows], terminal: bool
 
 
 def _render_table(columns: Sequence[str], rows: Rows, terminal: bool) -> str:
+    from rich.console import Console  # Scripts that print other formats start faster without rich.
+    from rich.table import Table
+    from rich.text import Text
+
     table = Table()
     for name, values in zip(columns, zip(*rows, strict=True) if rows else [()] * len(columns), strict=True):
         is_numeric = any(type(each) in NUMBERS for each in values) and all(
@@ -66,20 +66,18 @@ def _render_table(columns: Sequence[str], rows: Rows, terminal: bool) -> str:
         )
         table.add_column(Text(escape_control_chars(name)), justify="right" if is_numeric else "left", no_wrap=True)
     for row in rows:
-        table.add_row(*map(_cell, row))
+        table.add_row(*(Text(NULL, style="dim italic") if each is None else Text(_cell(each)) for each in row))
     console = Console(file=StringIO(), width=CONSOLE_WIDTH, force_terminal=terminal, highlight=False)
     with console.capture() as captured:
         console.print(table)
     return captured.get()
 
 
-def _cell(value: Value) -> Text:
-    if value is None:
-        return Text(NULL, style="dim italic")
+def _cell(value: Value) -> str:
     text = format_value(value)
     if len(text) > CELL_CHARS_MAX:
         text = f"{text[:CELL_CHARS_MAX]}… ({len(text)} characters)"
-    return Text(escape_control_chars(text))
+    return escape_control_chars(text)
 
 
 def format_expanded(columns: Sequence[str], batches: Iterator[Rows], _: bool) -> Iterator[str]:

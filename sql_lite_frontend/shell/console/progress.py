@@ -2,47 +2,50 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-
-from rich.console import Console
-from rich.progress import BarColumn, Progress, TaskID, TaskProgressColumn, TextColumn, TimeRemainingColumn
-from rich.text import Text
+from typing import TYPE_CHECKING
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.pager import Screen
 
+if TYPE_CHECKING:  # Only a terminal needs rich.
+    from rich.progress import Progress, TaskID
+
 
 class ProgressBar:
     """The progress bar and messages of a running command, both on standard error."""
 
-    def __init__(self, screen: Screen, progress: Progress | None, task: TaskID) -> None:
+    def __init__(self, screen: Screen, bar: "tuple[Progress, TaskID] | None") -> None:
         self._screen = screen
-        self._progress = progress
-        self._task = task
+        self._bar = bar
 
     def update(self, done: int, label: str) -> None:
         """Set the amount of completed work, and the label beside the bar."""
-        if self._progress is not None:
-            self._progress.update(self._task, completed=done, what=label)
+        if self._bar is not None:
+            progress, task = self._bar
+            progress.update(task, completed=done, what=label)
 
     def log(self, line: str) -> None:
         """Print a permanent line above the bar."""
-        if self._progress is None:
+        if self._bar is None:
             self._screen.write_error(escape_control_chars(line) + "\n")
         else:
-            self._progress.console.print(Text(escape_control_chars(line)), soft_wrap=True)
+            self._bar[0].console.print(escape_control_chars(line), markup=False, emoji=False, soft_wrap=True)
 
 
 @contextmanager
 def progress_bar(screen: Screen, title: str, total: int | None) -> Iterator[ProgressBar]:
     """Show a progress bar for the duration of the block. `total` is None if the amount of work is unknown."""
     if not screen.err.isatty():
-        yield ProgressBar(screen, None, TaskID(0))
+        yield ProgressBar(screen, None)
         return
+    from rich.console import Console
+    from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeRemainingColumn
+
     estimates = (TaskProgressColumn(), TimeRemainingColumn()) if total else ()
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[what]}"), *estimates)
     with Progress(*columns, console=Console(file=screen.err, highlight=False), transient=True) as progress:
-        yield ProgressBar(screen, progress, progress.add_task(title, total=total, what=""))
+        yield ProgressBar(screen, (progress, progress.add_task(title, total=total, what="")))
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from argosy.node.protocol.messages import DropReplica
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
 from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.protocol.config import (
+    FIRST_STORE_LABEL,
     LEADER_STALL_SECONDS,
     NODE_HEARTBEAT_SECONDS,
     REPLACED_SHOWN_MAX,
@@ -121,7 +122,7 @@ class CatalogLeaderState:
 
     def node_view(self, row: NodeRecord, now: float, linked: bool) -> NodeView:
         """Return the scheduler's current view of a node."""
-        node = row.node
+        node, first_store = row.node, row.label(FIRST_STORE_LABEL)
         return NodeView(
             node,
             row.label("host"),
@@ -130,6 +131,7 @@ class CatalogLeaderState:
             self.write_stall_reasons.get(node, ""),
             linked,
             node in self._pauses and self._pauses[node].margin(now) > 0,
+            int(first_store) if first_store.isdecimal() else 0,
         )
 
     def silent_seconds(self, node: int, now: float) -> float:

@@ -66,10 +66,10 @@ from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetCluster
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.health import (
     cluster_status,
-    drain_progress,
     list_nodes,
     list_ranges,
     lookup_routes,
+    machine_drain_progress,
 )
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 
@@ -434,9 +434,9 @@ class ClusterCatalog:
 
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
         row = self.nodes.get(message.node)
-        return Answer(
-            Refused(f"node {message.node} does not exist") if row is None else drain_progress(self.cluster_view, row)
-        )
+        if row is None:
+            return Answer(Refused(f"node {message.node} does not exist"))
+        return Answer(machine_drain_progress(self.cluster_view, row))
 
     def _handle_heartbeat(self, heartbeat: NodeHeartbeat) -> Answer | Wait:
         leader_state = self.leader_state

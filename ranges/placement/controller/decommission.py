@@ -2,7 +2,7 @@
 
 A request only changes the node's state in the catalog, after its plan has been found feasible. The scheduler derives
 all moves from that state, so a new leader continues where the previous one stopped. A decommissioning node is removed
-once it holds no replicas.
+once it holds no replicas. A request for the first store of a machine covers all of its stores.
 """
 
 from typing import Any
@@ -21,7 +21,7 @@ from argosy.ranges.placement.protocol.decommission import (
     NodePlanResponse,
 )
 from argosy.ranges.placement.protocol.messages import SetNodeState
-from argosy.ranges.placement.scheduler.decommission_plan import check_transition, plan_node_operation
+from argosy.ranges.placement.scheduler.decommission_plan import changing_nodes, check_transition, plan_node_operation
 from argosy.ranges.placement.scheduler.health import drain_progress
 
 
@@ -47,10 +47,15 @@ class Decommissioner:
             self._busy = False
 
     def remove_empty_nodes(self, context: LeaderContext) -> Coro[None]:
-        """Remove each decommissioning node that holds no replica and is not the target of a running operator."""
+        """Remove each decommissioning node that holds no replica and is not the target of a running operator.
+
+        A first store is removed last, so that its id stands for the machine until the end.
+        """
         catalog = context.catalog
         for row in [row for row in catalog.nodes.values() if row.state == "leaving"]:
             cluster_view = catalog.cluster_view
+            if row.node in cluster_view.nodes and len(cluster_view.stores_of(row.node)) > 1:
+                continue
             if row.node not in cluster_view.index.by_node and not drain_progress(cluster_view, row).replicas:
                 yield Send(LOCAL_NODE, PD_GROUP_ID, 0, SetNodeState(row.node, "removed"), COMMAND_TIMEOUT_SECONDS)
 
@@ -59,24 +64,19 @@ class Decommissioner:
         refused = check_transition(None if row is None else row.state, message.node, message.operation)
         if row is None or refused is not None:
             return refused
-        if row.state == TARGET_STATES[message.operation]:
+        nodes = changing_nodes(context.catalog.refresh_view(), message.node, message.operation)
+        if not nodes:
             return Done()
         if message.operation in PLANNED_OPERATIONS:
             result = yield from self._plan(context.catalog, message.node, message.operation)
             if not isinstance(result, NodePlanResponse) or result.reason:
                 return Refused(result.reason) if isinstance(result, NodePlanResponse) else result
-        reply = yield Send(
-            LOCAL_NODE,
-            PD_GROUP_ID,
-            0,
-            SetNodeState(message.node, TARGET_STATES[message.operation]),
-            COMMAND_TIMEOUT_SECONDS,
-        )
-        return (
-            Refused("the change was not confirmed; run `argosy nodes` to check the node's state")
-            if reply is None
-            else reply
-        )
+        for node in nodes:
+            command = SetNodeState(node, TARGET_STATES[message.operation])
+            reply = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, command, COMMAND_TIMEOUT_SECONDS)
+            if type(reply) is not Done:
+                return reply or Refused("the change was not confirmed; run `argosy nodes` to check the node's state")
+        return Done()
 
     def _plan(self, catalog: ClusterCatalog, node: int, operation: str) -> Coro[NodePlanResponse | Refused | NotLeader]:
         row = catalog.nodes.get(node)

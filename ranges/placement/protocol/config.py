@@ -11,6 +11,8 @@ ADDRESS_CHARACTERS_MAX = 256
 REASON_CHARACTERS_MAX = 512
 LABELS_MAX = 16
 JOIN_TOKEN_BYTES = 16
+# The further stores of `argosy start --cores` have this label. Its value is the node id of their machine's first store.
+FIRST_STORE_LABEL = "first-store"
 
 # Timestamp oracle
 WINDOW_TIMESTAMPS = 1 << 20  # There is room for 2**28 windows of this size, and a leader change wastes at most two.

@@ -41,7 +41,8 @@ class NodeView:
 
     `silent_seconds` is the time since its last heartbeat. `connected` is False if there is no connection to the node,
     which reveals a stopped process sooner than silence does. `starved` is True if its recent heartbeats were
-    repeatedly late, as those of a node that is short of CPU are.
+    repeatedly late, as those of a node that is short of CPU are. `first_store` is set for the further stores of
+    `argosy start --cores`.
     """
 
     node: int
@@ -51,6 +52,12 @@ class NodeView:
     write_stall_reason: str = ""
     connected: bool = True
     starved: bool = False
+    first_store: int = 0
+
+    @property
+    def machine(self) -> int:
+        """The id that the node shares with the other stores of its supervisor. They stop and fail together."""
+        return self.first_store or self.node
 
 
 class ClusterView:
@@ -105,8 +112,18 @@ class ClusterView:
 
     @property
     def node_count(self) -> int:
-        """The number of nodes, including dead and draining ones but not decommissioning or removed ones."""
-        return sum(view.state not in ("leaving", "removed") for view in self.nodes.values())
+        """The number of nodes that are not decommissioning or removed. The stores of a machine count as one."""
+        return len({view.machine for view in self.nodes.values() if view.state not in ("leaving", "removed")})
+
+    def machine(self, node: int) -> int:
+        """Return `NodeView.machine`, also for an unknown node."""
+        view = self.nodes.get(node)
+        return node if view is None else view.machine
+
+    def stores_of(self, node: int) -> list[NodeView]:
+        """Return the nodes that a drain or decommission of a known node covers: its further stores, and then itself."""
+        further = [view for view in self.nodes.values() if view.first_store == node != view.node]
+        return [*[view for view in further if view.state != "removed"], self.nodes[node]]
 
     def stats(self, group_id: int) -> RangeStats:
         """Return the statistics that the group's leader last reported, or zeros if there are none."""

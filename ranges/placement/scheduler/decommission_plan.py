@@ -40,25 +40,35 @@ def check_transition(state: str | None, node: int, operation: str) -> Refused | 
     return None
 
 
+def changing_nodes(cluster_view: ClusterView, node: int, operation: str) -> list[int]:
+    """Return the nodes whose state the operation changes. For a first store, that includes the machine's others."""
+    return [
+        view.node
+        for view in cluster_view.stores_of(node)
+        if view.state != TARGET_STATES[operation] and check_transition(view.state, view.node, operation) is None
+    ]
+
+
 def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) -> Iterator[NodePlanResponse | None]:
     """Plan the operation on a known node. Yields None between steps to let the caller pause, and then the plan."""
-    view = cluster_view.nodes[node]
-    hypothetical = cluster_view.hypothetical(
-        {**cluster_view.nodes, node: replace(view, state=TARGET_STATES[operation])}
-    )
+    views, nodes = dict(cluster_view.nodes), {each.node for each in cluster_view.stores_of(node)}
+    view = views[node]
+    for each in changing_nodes(cluster_view, node, operation):
+        views[each] = replace(views[each], state=TARGET_STATES[operation])
+    hypothetical = cluster_view.hypothetical(views)
     projection, targets, sizes = ProjectedView(hypothetical), Counter[int](), Counter[int]()
     for count, operator in enumerate(drain_leaders(projection) if operation == "drain" else repair(projection), 1):
-        for target, size in _recipients(hypothetical, node, operator):
+        for target, size in _recipients(hypothetical, nodes, operator):
             targets[target] += 1
             sizes[target] += size
         if count % PLAN_OPERATORS_PER_STEP == 0:
             yield None
-    blocked = _blocked_groups(projection, node, operation)
-    blockers = sorted((group_id, reason) for reason, groups in blocked.items() for group_id in groups)
-    placements = hypothetical.index.by_node.get(node, set())
+    blocked = [item for each in nodes for item in _blocked_groups(projection, each, operation).items()]
+    blockers = sorted((group_id, reason) for reason, groups in blocked for group_id in groups)
+    placements = {placement for each in nodes for placement in hypothetical.index.by_node.get(each, ())}
     held_groups = [hypothetical.groups_by_placement[placement] for placement in placements]
     led_counts = [
-        len(hypothetical.groups_by_placement[placement]) for placement in placements if node == placement.leader
+        len(hypothetical.groups_by_placement[placement]) for placement in placements if placement.leader in nodes
     ]
     yield NodePlanResponse(
         node,
@@ -72,21 +82,21 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
         sum(hypothetical.stats(group_id).term == 0 for members in held_groups for group_id in members - {PD_GROUP_ID}),
         tuple((each, count, sizes[each]) for each, count in sorted(targets.items())),
         fault_tolerance(cluster_view),
-        max(0, spare_voters(_final_placements(projection), alive_nodes(hypothetical) - {node})),
+        max(0, spare_voters(_final_placements(projection), alive_nodes(hypothetical) - nodes)),
         len(blockers),
         tuple(blockers[:BLOCKED_SHOWN_MAX]),
         _refusal_reason(projection, view, operation, blockers),
     )
 
 
-def _recipients(cluster_view: ClusterView, node: int, operator: Operator) -> list[tuple[int, int]]:
-    """Return (target node, bytes to copy) for each replica or leadership that the operator moves off `node`."""
+def _recipients(cluster_view: ClusterView, nodes: set[int], operator: Operator) -> list[tuple[int, int]]:
+    """Return (target node, bytes to copy) for each replica or leadership that the operator moves off `nodes`."""
     placement = cluster_view.placement(operator.group_id)
     assert placement is not None, "an operator's group must be known"
     match operator:
-        case MoveLeader(_, target) if placement.leader == node:
+        case MoveLeader(_, target) if placement.leader in nodes:
             return [(target, 0)]
-        case ChangeReplicas(group_id, voters) if node in placement.nodes:
+        case ChangeReplicas(group_id, voters) if not nodes.isdisjoint(placement.nodes):
             return [(target, cluster_view.stats(group_id).size) for target in set(voters) - set(placement.voters)]
     return []
 
@@ -146,7 +156,8 @@ def _drain_blocker(projection: ProjectedView, placement: Placement, node: int) -
 
 def _decommission_blocker(projection: ProjectedView, placement: Placement) -> str:
     """Return why the group's replica cannot be moved off the node."""
-    desired, eligible = projection.desired_voters(placement), len(projection.targets)
+    desired = projection.desired_voters(placement)
+    eligible = len(set(map(projection.cluster_view.machine, projection.targets)))
     if not projection.has_majority(placement.voters):
         return "its live replicas are not a majority, so its membership cannot change; start their nodes first"
     if eligible < desired:
@@ -158,7 +169,11 @@ def _decommission_blocker(projection: ProjectedView, placement: Placement) -> st
 def _refusal_reason(projection: ProjectedView, view: NodeView, operation: str, blocked: list[tuple[int, str]]) -> str:
     """Return the message that explains why the operation is impossible, or an empty string if it is possible."""
     node, cluster_view = view.node, projection.cluster_view
-    others = [each for each in cluster_view.nodes.values() if each.node != node and each.state != "removed"]
+    others = [
+        each
+        for each in cluster_view.nodes.values()
+        if node not in (each.node, each.first_store) and each.state != "removed"
+    ]
     if not others:
         return f"node {node} is the only node; add another node first"
     if operation == "drain" and not projection.is_responsive(node):

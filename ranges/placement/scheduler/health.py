@@ -99,6 +99,14 @@ def drain_progress(cluster_view: ClusterView, row: NodeRecord | NodeView) -> Dra
     return DrainProgressResponse(row.state, replicas, size, leaders, leaderless)
 
 
+def machine_drain_progress(cluster_view: ClusterView, row: NodeRecord) -> DrainProgressResponse:
+    """Return what is on a node and on its further stores together."""
+    further = cluster_view.stores_of(row.node)[:-1] if row.node in cluster_view.nodes else []
+    parts = [drain_progress(cluster_view, row), *[drain_progress(cluster_view, view) for view in further]]
+    counts = [(each.replicas, each.bytes, each.leaders, each.leaderless) for each in parts]
+    return DrainProgressResponse(row.state, *map(sum, zip(*counts, strict=True)))
+
+
 def alive_nodes(cluster_view: ClusterView) -> set[int]:
     """Return the nodes that are neither removed, dead nor suspect."""
     views = [

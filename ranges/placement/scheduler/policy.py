@@ -277,16 +277,22 @@ def _next_balance_operator(projection: ProjectedView) -> Operator | None:
     )
     tolerance = _tolerance(counts, nodes, REPLICA_TOLERANCE_PERCENT)
     fullest_first = sorted(nodes, key=lambda node: (-counts[node], node))
+    machine = projection.cluster_view.machine
     compared = 0
+    failed: set[tuple[int, int]] = set()  # Pairs of machines are tried once, or their stores would use up the limit.
     for source in fullest_first:
         for target in reversed(fullest_first):
             if counts[source] - counts[target] <= tolerance:
                 break
+            if (machines := (machine(source), machine(target))) in failed:
+                continue
             compared += 1
             if compared > PAIRS_COMPARED_MAX:
                 return None
             if (operator := _balance_between(projection, source, target)) is not None:
                 return operator
+            if machines[0] != machines[1]:
+                failed.add(machines)
     return None
 
 

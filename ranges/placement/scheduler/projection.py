@@ -94,9 +94,11 @@ class ProjectedView:
         """Return the best node for a replica in addition to those on `keep`, or None if there is none.
 
         In order of importance, prefer a separate host, a node that is not slow, an existing learner, few excess
-        partners, few replicas and a low id.
+        partners, few replicas and a low id. A machine never gets a second replica, which would share its disk.
         """
-        candidates = [node for node in self.targets if node not in keep]
+        machine = self.cluster_view.machine
+        taken = set(map(machine, keep))
+        candidates = [node for node in self.targets if machine(node) not in taken]
 
         def rank(node: int) -> tuple[int, bool, bool, int, int, int]:
             colocation, slow = self.colocation((*keep, node)), self.cluster_view.is_slow(node)
@@ -150,12 +152,16 @@ class ProjectedView:
     def replaced_voter(self, placement: Placement, source: int, target: int) -> tuple[int, ...] | None:
         """Return the voters with `target` in place of `source`, or None if balancing must not make that change.
 
-        An unreplicated range stays in place until there are enough nodes to replicate it. If such ranges were spread
-        over two nodes, the failure of either node would stop some of them.
+        An unreplicated range stays on its machine until there are enough machines to replicate it. If such ranges were
+        spread over two machines, the failure of either one would stop some of them.
         """
-        if target in placement.voters or len(placement.voters) == 1 < self.cluster_view.settings.replicas:
+        if target in placement.voters or not self.may_copy(placement):
             return None
-        if not self.may_copy(placement):
+        machine = self.cluster_view.machine
+        if machine(target) != machine(source) and (
+            len(placement.voters) == 1 < self.cluster_view.settings.replicas
+            or machine(target) in map(machine, placement.voters)
+        ):
             return None
         voters = (*[node for node in placement.voters if node != source], target)
         return voters if self.colocation(voters) <= self.colocation(placement.voters) else None

@@ -99,10 +99,15 @@ def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[i
 
 
 def _spare_nodes(projection: ProjectedView, source: int) -> list[int]:
-    """Return the nodes with the lowest pressure among those that could take a replica from `source`."""
+    """Return the nodes with the lowest pressure among those that could take a replica from `source`.
+
+    Stores on the source's machine are always included, because they are the only choice while machines are few.
+    """
     cluster_view, pressure = projection.cluster_view, projection.pressure.by_node
     nodes = [node for node in pressure if _has_spare(projection, source, node) and not cluster_view.is_slow(node)]
-    return nsmallest(LOAD_TARGETS_COMPARED, nodes, pressure.__getitem__)
+    lowest = nsmallest(LOAD_TARGETS_COMPARED, nodes, pressure.__getitem__)
+    local = [node for node in nodes if cluster_view.machine(node) == cluster_view.machine(source)]
+    return lowest + [node for node in nsmallest(1, local, pressure.__getitem__) if node not in lowest]
 
 
 def _without_returns(projection: ProjectedView, group_id: int, nodes: list[int]) -> list[int]:

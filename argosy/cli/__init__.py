@@ -3,6 +3,8 @@
 Each command family is one module, which holds its click declarations and its implementation:
 
     start.py         start: runs a node
+    cores/           the supervisor of start --cores
+    store.py         the program of one of its stores
     dev/             dev: runs a local cluster in one terminal
     keys.py          get, put, add, delete, scan, watch and outcome
     leases.py        leases: lists, shows and revokes leases with a time to live

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +21,7 @@ from argosy.node.base.terminal import escape_control_chars, format_groups
 from argosy.node.protocol.events import RecoveredLog
 from argosy.node.protocol.replica_state import decode_quarantine, decode_replica_state, decode_tombstone
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID, reconcile_log
-from argosy.node.storage.disk.data_dir import DataDir, open_stopped_data_dir
+from argosy.node.storage.disk.data_dir import DataDir, open_stopped_data_dir, store_directories
 from argosy.node.storage.disk.lmdb_environment import convert_format
 from argosy.node.storage.integrity.inspection import inspect_state
 from argosy.node.storage.integrity.repair import ReplicaStates, assess_damage, salvage, writer_lock
@@ -197,9 +197,21 @@ def _add_findings(
 
 
 def check_directory(data: Path, salvage_to: Path | None = None) -> CheckReport:
-    """Check the state store and the Raft log store of a stopped node, and optionally copy what is readable."""
+    """Check all stores in the directory of a stopped node, and optionally copy what is readable."""
     if salvage_to is not None and salvage_to.exists():
         raise click.ClickException(f"{salvage_to} already exists; --salvage-to needs a new path")
+    total, stores = CheckReport(), store_directories(data).values()
+    for store in stores:
+        report = _check_node(store, salvage_to and salvage_to / store.relative_to(data))
+        total.ranges, total.rows = total.ranges + report.ranges, total.rows + report.rows
+        prefix = f"in {store}: " if len(stores) > 1 else ""
+        total.damaged += [replace(each, problem=prefix + each.problem) for each in report.damaged]
+        total.advice = "\n".join(filter(None, [total.advice, report.advice and prefix + report.advice]))
+    return total
+
+
+def _check_node(data: Path, salvage_to: Path | None) -> CheckReport:
+    """Check the state store and the Raft log store in one data directory."""
     try:
         directory = open_stopped_data_dir(data)
     except DirectoryInUse as error:

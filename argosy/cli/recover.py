@@ -7,6 +7,7 @@ directory.
 
 import json
 import os
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -16,8 +17,8 @@ import argosy.runtime.wiring  # noqa: F401  (registers the message types that Ra
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError
 from argosy.node.base.files import write_atomic
-from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, open_stopped_data_dir
-from argosy.node.storage.recovery import apply_data_dir_change, open_stopped_node
+from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, open_stopped_data_dir, store_directories
+from argosy.node.storage.recovery import DataDirChange, apply_data_dir_change, open_stopped_node
 from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo, collect_node_info
 from argosy.ranges.placement.recovery.plan import RecoveryPlan, make_plan
@@ -113,18 +114,24 @@ def apply_command(data: str, confirmed: bool, plan_file: str) -> None:
 
 
 def write_collected(data: str, output: str) -> None:
-    """Write the recovery information of a stopped node to the file `output`."""
-    info = _collect_node_info(data)
-    pd_replica = f"{'with' if info.catalog else 'without'} a replica of the placement driver"
-    lines = [f"node {info.node}: {len(info.replicas)} replicas, {pd_replica}"]
-    _write_file(output, "recover collect", encode(info), lines, {"node": info.node, "cluster": info.cluster.hex()})
-    click.echo(f"{lines[0]}; written to {output}")
+    """Write the recovery information of all stores in a stopped node's directory to the file `output`."""
+    info, *further = _collect_stores(data)
+    lines = [
+        f"node {each.node}: {len(each.replicas)} replicas, {'with' if each.catalog else 'without'} a replica of the "
+        "placement driver"
+        for each in (info, *further)
+    ]
+    fields: dict[str, object] = {"node": info.node, "cluster": info.cluster.hex()}
+    if further:
+        fields["stores"] = [encode(each).hex() for each in further]
+    _write_file(output, "recover collect", encode(info), lines, fields)
+    click.echo(f"{'; '.join(lines)}; written to {output}")
 
 
 def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
     """Make a plan from data directories and collected files, write it to `output`, and print it."""
-    nodes = [_collect_node_info(each) for each in data]
-    nodes += [_read_file(each, "recover collect", RecoveryNodeInfo) for each in collected]
+    nodes = [info for each in data for info in _collect_stores(each)]
+    nodes += [info for each in collected for info in _read_file(each, "recover collect", RecoveryNodeInfo)]
     plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES))
     lines = _format_plan(plan)
     node_ids = [each.node for each in plan.changes]
@@ -139,14 +146,9 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
 
 
 def apply_plan(data: str, file: str, confirmed: bool) -> None:
-    """Apply the plan in `file` to one data directory, after asking for confirmation unless `confirmed` is set."""
-    plan = _read_file(file, "recover plan", RecoveryPlan)
-    directory = open_stopped_data_dir(data)
-    identity = directory.identity
-    directory.close()
-    node_change = next((each for each in plan.changes if identity is not None and each.node == identity.node), None)
-    if node_change is None or identity is None:
-        raise NodeError(f"the node in {data} is not part of this plan; make a plan from all surviving nodes")
+    """Apply the plan in `file` to all stores of a data directory, after asking unless `confirmed` is set."""
+    plan = _read_file(file, "recover plan", RecoveryPlan)[0]
+    changes = {store: _change_of(store, plan) for store in store_directories(Path(data)).values()}
     for line in _truncate(_format_plan(plan)):
         click.echo(line)
     click.echo(f"\n{DATA_LOSS_WARNING}\n")
@@ -157,18 +159,35 @@ def apply_plan(data: str, file: str, confirmed: bool) -> None:
         )
         if answer.strip() != expected:
             raise NodeError("not confirmed, so nothing was changed")
-    if apply_data_dir_change(data, node_change, lambda logs: _build_audit_record(node_change, logs)):
-        other_nodes = [each.node for each in plan.changes if each.node != node_change.node]
-        click.echo(f"node {node_change.node} now belongs to cluster {plan.new_cluster_id.hex()[:8]}; start it as usual")
-        if other_nodes:
-            click.echo(f"apply the same plan to nodes {_join_ids(other_nodes)} before you start them")
-    else:
+    applied = [
+        change.node
+        for store, change in changes.items()
+        if apply_data_dir_change(store, change, partial(_build_audit_record, change))
+    ]
+    for node in applied:
+        click.echo(f"node {node} now belongs to cluster {plan.new_cluster_id.hex()[:8]}; start it as usual")
+    if not applied:
         click.echo(f"the plan has already been applied to {data}")
+    elif other_nodes := [each.node for each in plan.changes if each not in changes.values()]:
+        click.echo(f"apply the same plan to nodes {_join_ids(other_nodes)} before you start them")
 
 
-def _collect_node_info(data: str) -> RecoveryNodeInfo:
-    with open_stopped_node(data, affected_groups) as stopped:
-        return collect_node_info(stopped)
+def _change_of(store: Path, plan: RecoveryPlan) -> DataDirChange:
+    directory = open_stopped_data_dir(store)
+    identity = directory.identity
+    directory.close()
+    change = next((each for each in plan.changes if identity is not None and each.node == identity.node), None)
+    if change is None:
+        raise NodeError(f"the node in {store} is not part of this plan; make a plan from all surviving nodes")
+    return change
+
+
+def _collect_stores(data: str) -> list[RecoveryNodeInfo]:
+    infos = []
+    for store in store_directories(Path(data)).values():
+        with open_stopped_node(store, affected_groups) as stopped:
+            infos.append(collect_node_info(stopped))
+    return infos
 
 
 def _parse_node_ids(lost: str) -> list[int]:
@@ -250,19 +269,20 @@ def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields
         raise NodeError(f"cannot write {output}: {error}") from error
 
 
-def _read_file(file: str, kind: str, expected_type: type) -> Any:
+def _read_file(file: str, kind: str, expected_type: type) -> list[Any]:
+    """Return the file's message, followed by those of further stores."""
     try:
         content = json.loads(Path(file).read_bytes())
         if content["argosy"] != kind:
             raise NodeError(
                 f"{file} was written by `argosy {content['argosy']}`, but a file from `argosy {kind}` is needed"
             )
-        message = decode(bytes.fromhex(content["sealed"]))
+        messages = [decode(bytes.fromhex(each)) for each in (content["sealed"], *content.get("stores", ()))]
     except (OSError, ValueError, KeyError, TypeError, Malformed) as error:
         raise NodeError(f"cannot read {file}: {error}") from error
-    if type(message) is not expected_type:
+    if any(type(each) is not expected_type for each in messages):
         raise NodeError(f"{file} does not contain the output of `argosy {kind}`")
-    return message
+    return messages
 
 
 def _join_ids(nodes: Any) -> str:

@@ -1,7 +1,7 @@
 """The command `argosy start`, which runs one node until it receives a signal or has to stop.
 
 This module handles the signals, the log and the shutdown sequence. `argosy/runtime/local_node.py` builds the node, and
-`node/drivers/trio.py` runs its event loop.
+`node/drivers/trio.py` runs its event loop. With `--cores`, `argosy/cli/cores/` runs this code in several processes.
 """
 
 import os
@@ -17,6 +17,8 @@ from typing import Any
 import click
 import trio
 
+from argosy.cli.cores.link import SupervisorLink
+from argosy.cli.cores.supervisor import run_stores
 from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
@@ -24,6 +26,7 @@ from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, 
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.log import node_log
 from argosy.gateway.process.listeners import Listeners, bound_addresses, local_address, open_listeners
+from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.gateway.process.supervisor import Gateways
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
@@ -33,6 +36,7 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.gc_tuning import GcTuner
 from argosy.node.drivers.trio import TrioDriver
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
+from argosy.node.storage.disk.data_dir import CORES_MAX
 from argosy.node.transport.address import (
     format_address,
     is_ip_literal,
@@ -41,7 +45,7 @@ from argosy.node.transport.address import (
     parse_address,
     parse_address_list,
 )
-from argosy.runtime.local_node import LocalNode, NodeOptions
+from argosy.runtime.local_node import LocalNode, NodeOptions, require_cores, validate_options
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.txn.protocol.config import retention_for
 from argosy.txn.protocol.errors import OPERATION_ERRORS
@@ -78,6 +82,14 @@ RunGateway = Callable[[LocalNode], AbstractContextManager[None]]
     multiple=True,
     help="Attach the label NAME=VALUE; can be repeated. Only the label `host` separates replicas: those of a range "
     "are kept on nodes with different values of it.",
+)
+@click.option(
+    "--cores",
+    default=1,
+    show_default=True,
+    type=click.IntRange(1, CORES_MAX),
+    help="Run this many stores and SQL workers. Clients use the same addresses. Each further store also listens on "
+    "one of the ports after that of --listen.",
 )
 @click.option(
     "--tls-dir", type=click.Path(exists=True, file_okay=False), help="Use the node certificate in this directory."
@@ -118,10 +130,44 @@ def start_command(**options: Any) -> None:
 
     On the first signal, the node transfers its leaderships and exits. A second signal stops it at once.
     """
-    run(**options)
+    if options["cores"] == 1:
+        run(**options)
+        return
+    node_options = _node_options(**options)
+    validate_options(node_options)
+    require_cores(node_options)
+    _raise_file_limit()
+    addresses = {name: options[name] for name in PROTOCOLS}
+    with node_log(options["log_json"]) as log, _open_listeners(node_options, addresses) as listeners:
+        run_stores(options, listeners, log)
 
 
 def run(
+    log_json: bool,
+    etcd_advertise: str | None = None,
+    postgres_defaults: bool = False,
+    link: SupervisorLink | None = None,
+    **arguments: Any,
+) -> bool:
+    """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop.
+
+    `arguments` has the other options of the command. A store of `--cores` has a `link` to its supervisor. Returns
+    whether the node has been removed from its cluster.
+    """
+    options = _node_options(**arguments, etcd_advertise=etcd_advertise)
+    seeds = [] if options.join is None else parse_address_list(options.join)
+    addresses = {name: arguments.get(name) for name in PROTOCOLS}
+    with (
+        node_log(log_json, 0 if link is None else link.number) as log,
+        _open_listeners(options, addresses) if link is None else nullcontext(link.listeners) as listeners,
+    ):
+        run_gateway = partial(
+            _run_gateway, options, listeners, addresses, etcd_advertise, log_json, postgres_defaults, link, log
+        )
+        return _run_node(options, seeds, log, run_gateway, link)
+
+
+def _node_options(
     data: str,
     listen: str,
     advertise: str | None,
@@ -130,37 +176,26 @@ def run(
     tls_dir: str | None,
     insecure: bool,
     retention_seconds: float,
-    log_json: bool,
+    cores: int = 1,
+    etcd: str | None = None,
     etcd_advertise: str | None = None,
-    postgres_defaults: bool = False,
-    **gateway_addresses: str | None,
-) -> None:
-    """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop.
-
-    The names of `gateway_addresses` are those in `argosy/gateway/process/protocols.py`.
-    """
+    **_others: object,
+) -> NodeOptions:
+    """Check the command's options, and return those of the node."""
     host, _ = parse_address(listen)
     if tls_dir is None and not insecure and is_ip_literal(host) and not is_loopback(host):
         raise AddressError(f"other machines can reach {listen}; pass --tls-dir, or --insecure to run without TLS")
-    _check_etcd_advertise(etcd_advertise, gateway_addresses.get("etcd"))
-    seeds = [] if join is None else parse_address_list(join)
-    parsed_labels = tuple(map(_parse_label, labels))
-    options = NodeOptions(
-        data,
-        listen,
-        advertise,
-        join,
-        parsed_labels,
-        tls_dir,
-        insecure,
-        retention_for(retention_seconds),
-        join_seconds=inf,
+    _check_etcd_advertise(etcd_advertise, etcd)
+    if join is not None:
+        parse_address_list(join)
+    parsed_labels, retention = tuple(map(_parse_label, labels)), retention_for(retention_seconds)
+    return NodeOptions(
+        data, listen, advertise, join, parsed_labels, tls_dir, insecure, retention, join_seconds=inf, cores=cores
     )
-    with node_log(log_json) as log, open_listeners(gateway_addresses, tls_dir is not None, insecure) as listeners:
-        run_gateway = partial(
-            _run_gateway, options, listeners, gateway_addresses, etcd_advertise, log_json, postgres_defaults, log
-        )
-        _run_node(options, seeds, log, run_gateway)
+
+
+def _open_listeners(options: NodeOptions, addresses: dict[str, str | None]) -> AbstractContextManager[Listeners]:
+    return open_listeners(addresses, options.tls_dir is not None, options.insecure)
 
 
 def _check_etcd_advertise(advertise: str | None, listen: str | None) -> None:
@@ -187,18 +222,19 @@ def _run_gateway(
     etcd_advertise: str | None,
     log_json: bool,
     postgres_defaults: bool,
+    link: SupervisorLink | None,
     log: Any,
     node: LocalNode,
 ) -> AbstractContextManager[None]:
     """Return a context in which the node's gateways run."""
-    if postgres_defaults:
+    if postgres_defaults and (link is None or link.number == 1):
         node.store.start_task(_turn_postgres_defaults_on(node, log.warning))
+    if addresses["http"] is not None:
+        monitoring_of(node.store).start()  # The first scrape then covers the node's whole life.
     if not listeners:
         return nullcontext()
     log.info("starting the gateway", **bound_addresses(listeners))
-    if "http" in listeners:
-        monitoring_of(node.store).start()  # The first scrape then covers the node's whole life.
-    etcd = addresses.get("etcd")
+    etcd = addresses["etcd"] if "etcd" in listeners else None
     etcd_url = _etcd_url(options, node, etcd, listeners["etcd"].getsockname()[1], etcd_advertise) if etcd else ""
     config = GatewayConfig(
         node=node.identity.node,
@@ -214,6 +250,8 @@ def _run_gateway(
         cluster_id=int.from_bytes(node.identity.cluster[:8]) >> 1,
         etcd_url=etcd_url,
         postgres_defaults=postgres_defaults,
+        store=0 if link is None else link.number,
+        workers=None if link is None else link.workers,
     )
     gateways = Gateways(config, log)
     node.store.gateway_problems, monitoring_of(node.store).gateway_metrics = gateways.problems, gateways.metrics
@@ -233,8 +271,10 @@ def _turn_postgres_defaults_on(node: LocalNode, warn: Callable[[str], object]) -
         yield Sleep(SETTING_RETRY_SECONDS)
 
 
-def _run_node(options: NodeOptions, seeds: list[str], log: Any, run_gateway: RunGateway) -> None:
-    """Open and run the node. If it finds corruption, reopen it with an inspection of its data directory."""
+def _run_node(
+    options: NodeOptions, seeds: list[str], log: Any, run_gateway: RunGateway, link: SupervisorLink | None = None
+) -> bool:
+    """Open and run the node, and return whether it has been removed. After corruption, reopen and inspect it."""
     cert_monitor = None if options.tls_dir is None else CertificateMonitor(str(options.tls_dir), log)
     _raise_file_limit()
     peer_monitor = PeerMonitor(log)
@@ -243,8 +283,8 @@ def _run_node(options: NodeOptions, seeds: list[str], log: Any, run_gateway: Run
     while node is not None:
         try:
             with run_gateway(node):
-                _serve_and_close(node, seeds, log, peer_monitor, cert_monitor)
-            return
+                _serve_and_close(node, seeds, log, peer_monitor, cert_monitor, link)
+            return node.store.removed_from_cluster
         except Exception:
             if not node.corrupt:
                 raise
@@ -257,24 +297,30 @@ def _run_node(options: NodeOptions, seeds: list[str], log: Any, run_gateway: Run
         restarts.append(now)
         log.error("found corrupt data; restarting to inspect the data directory", reason=node.event_loop.stop_reason)
         node = _open_node(options, peer_monitor, log, inspect_first=True)
+    return False
 
 
 def _serve_and_close(
-    node: LocalNode, seeds: list[str], log: Any, peer_monitor: PeerMonitor, cert_monitor: CertificateMonitor | None
+    node: LocalNode,
+    seeds: list[str],
+    log: Any,
+    peer_monitor: PeerMonitor,
+    cert_monitor: CertificateMonitor | None,
+    link: SupervisorLink | None,
 ) -> None:
     gc_tuner = GcTuner(node.event_loop.clock)
     try:
         gc_tuner.install()
         log.info("serving", node=node.identity.node, address=node.address, cluster=node.identity.cluster.hex()[:8])
-        if seeds and not node.is_new:
+        if seeds and node.is_new:
+            log.info("joined the cluster", node=node.identity.node)
+        elif seeds and (link is None or link.number == 1):  # A further store gets its --join from the supervisor.
             log.info(
                 f"this node already belongs to cluster {node.identity.cluster.hex()[:8]}; --join is used "
                 "only to find the other nodes if all their addresses have changed"
             )
-        elif seeds:
-            log.info("joined the cluster", node=node.identity.node)
         with _logged_events(node, log) as events:
-            trio.run(_serve, node, log, seeds, peer_monitor, cert_monitor, events)
+            trio.run(_serve, node, log, seeds, peer_monitor, cert_monitor, events, link)
         if node.store.removed_from_cluster:
             log.info(node.event_loop.stop_reason)
         elif node.event_loop.stop_reason is not None:
@@ -347,6 +393,7 @@ async def _serve(
     peer_monitor: PeerMonitor,
     cert_monitor: CertificateMonitor | None,
     events: EventLog,
+    link: SupervisorLink | None,
 ) -> None:
     """Run the event loop until the node stops.
 
@@ -372,6 +419,8 @@ async def _serve(
             nursery.start_soon(_discover_peers, node, log, seeds)
             nursery.start_soon(_run_monitors, node, log, peer_monitor, cert_monitor)
             nursery.start_soon(_flush_events, events)
+            if link is not None:
+                nursery.start_soon(link.send_heartbeats, node.identity.node, local_address(node.listen_address))
             async for number in signals:
                 log.info("stopping", signal=signal.Signals(number).name)
                 if stopping:

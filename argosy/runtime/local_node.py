@@ -20,7 +20,13 @@ from argosy.node.protocol.events import Hello, PeerRole
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
-from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, DataDir, StoredIdentity, open_data_dir
+from argosy.node.storage.disk.data_dir import (
+    CLUSTER_ID_BYTES,
+    DataDir,
+    StoredIdentity,
+    open_data_dir,
+    store_directories,
+)
 from argosy.node.storage.integrity.repair import open_state_store
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
@@ -57,6 +63,7 @@ class NodeOptions:
     join_seconds: float = 0.0  # how long to keep trying to join; 0 means one attempt
     attachable: bool = True  # whether the node listens on the directory's Unix socket
     shared: bool = False  # whether that socket is required, and is a file in the directory
+    cores: int = 1  # the number of stores that run on the directory, including this one
 
 
 def validate_options(options: NodeOptions) -> None:
@@ -79,6 +86,15 @@ def validate_options(options: NodeOptions) -> None:
 def _import_wiring() -> None:
     """Import the logic of a node. That takes about as long as the start of the writer process, so they overlap."""
     import argosy.runtime.wiring  # noqa: F401
+
+
+def require_cores(options: NodeOptions) -> None:
+    """Raise `DirectoryError` if the data directory holds more stores than are going to run."""
+    if (stores := len(store_directories(Path(options.data_dir)))) > options.cores:
+        raise DirectoryError(
+            f"{options.data_dir} holds {stores} stores, each with a part of the data; run it with `argosy start "
+            f"--cores {stores}`. To use fewer cores, decommission a store and then delete its directory"
+        )
 
 
 def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
@@ -210,6 +226,7 @@ class LocalNode:
         if locked is None:  # A lock from the caller is released last, so that the next owner finds the port free.
             self._closers.append(directory.close)
         directory.check_no_lost_writes()
+        require_cores(options)
         return directory
 
     def _listen_local(self, directory: DataDir, options: NodeOptions) -> None:

@@ -16,13 +16,15 @@ MEMORY_SHARE = 0.25  # of what the process may use; the estimates leave out Pyth
 CGROUPS = Path("/sys/fs/cgroup")
 
 
-def system_workspace() -> Workspace:
+def system_workspace(processes: int = 1) -> Workspace:
     """Return a workspace that spills to the temporary directory, with the limits that the environment sets.
 
-    All workspaces of the process share one budget. Raises BadInput if a limit is not a number.
+    All workspaces of the process share one budget. Its default leaves room for this many `processes` on the machine.
+    Raises BadInput if a limit is not a number.
     """
     disk_limit, operator_limit = _mebibytes("ARGOSY_SQL_TEMP_MB", 0), _mebibytes("ARGOSY_SQL_MEMORY_MB", 1)
-    default_total = max(min(TOTAL_MEMORY_MAX, int(_available_memory() * MEMORY_SHARE)), 4 * (operator_limit or 0))
+    share = int(_available_memory() * MEMORY_SHARE) // processes
+    default_total = max(min(TOTAL_MEMORY_MAX, share), 4 * (operator_limit or 0))
     return Workspace(
         _open_temporary_file,
         operator_limit or OPERATOR_MEMORY_MAX,

@@ -6,5 +6,6 @@
 - `certificate`: the node's certificate, for a TLS server.
 - `server`: an HTTP server with limits and TLS.
 - `asgi`: simple requests and responses, and an application that routes them.
+- `workers`: the files that the SQL workers of a machine share.
 - `shared`: a query whose result many requests share.
 """

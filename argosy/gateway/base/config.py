@@ -3,6 +3,8 @@
 import json
 from dataclasses import asdict, dataclass
 
+from argosy.gateway.base.workers import WorkerSlot
+
 
 @dataclass(frozen=True, slots=True)
 class GatewayConfig:
@@ -10,7 +12,8 @@ class GatewayConfig:
 
     `node_address` reaches the node from this machine. `listeners` maps protocol names to inherited file descriptors,
     and `hosts` has their hosts as the operator wrote them. `etcd_url` is where clients reach the etcd listener, and
-    `cluster_id` is the start of the cluster's id, as a number.
+    `cluster_id` is the start of the cluster's id, as a number. With `argosy start --cores`, `store` is the number of
+    the node's store, and `workers` is the place of its SQL worker among the others.
     """
 
     node: int
@@ -26,6 +29,8 @@ class GatewayConfig:
     cluster_id: int = 0
     etcd_url: str = ""
     postgres_defaults: bool = False
+    store: int = 0
+    workers: WorkerSlot | None = None
 
     @property
     def protocols(self) -> str:
@@ -39,4 +44,5 @@ class GatewayConfig:
     @classmethod
     def from_json(cls, text: str) -> "GatewayConfig":
         """Decode the result of `to_json`."""
-        return cls(**json.loads(text))
+        fields = json.loads(text)
+        return cls(**fields | {"workers": fields["workers"] and WorkerSlot(*fields["workers"])})

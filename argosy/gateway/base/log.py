@@ -58,15 +58,18 @@ class _ForwardingHandler(logging.Handler):
 
 
 @contextmanager
-def node_log(as_json: bool) -> Iterator[Any]:
-    """Yield the log. Within the block it also receives the warnings that lower layers send to the logger "argosy"."""
+def node_log(as_json: bool, store: int = 0) -> Iterator[Any]:
+    """Yield the log. Within the block it also receives the warnings that lower layers send to the logger "argosy".
+
+    With `argosy start --cores`, each line has the number of its `store`.
+    """
     colors = sys.stderr.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
     renderer: Any = structlog.processors.JSONRenderer() if as_json else structlog.dev.ConsoleRenderer(colors=colors)
     log = structlog.wrap_logger(
         _StderrLogger(),
         processors=[structlog.processors.add_log_level, structlog.processors.TimeStamper(fmt="iso"), renderer],
         wrapper_class=structlog.make_filtering_bound_logger("info"),
-    ).bind()
+    ).bind(**({"store": store} if store else {}))
     logger, forwarder = logging.getLogger("argosy"), _ForwardingHandler(log)
     logger.addHandler(forwarder)
     try:

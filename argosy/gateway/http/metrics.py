@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import accumulate
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import trio
 from prometheus_client import CollectorRegistry, Metric, ProcessCollector, generate_latest
@@ -18,6 +18,7 @@ from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.shared import SharedQuery
 from argosy.node.base.errors import NodeError
+from argosy.node.storage.disk.data_dir import store_directories, stored_node_id
 from argosy.node.transport.certificates import read_certificates
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
 from argosy.runtime.monitoring.messages import BUCKET_SECONDS, Buckets, GetNodeMetrics, NodeMetricsResponse
@@ -72,13 +73,18 @@ class _Families:
         return self.families
 
 
+class _StoreInfo(NamedTuple):
+    node: int
+    pid: int
+
+
 class MetricsPage:
     """The handler of `/metrics`. If the node does not answer, the page still has `argosy_node_up` and the machine."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._page = SharedQuery(self._scrape, FRESH_SECONDS)
-        self._process = ProcessCollector(pid=lambda: gateway.config.node_pid, registry=CollectorRegistry())
+        self._stores = {gateway.config.store: _StoreInfo(gateway.config.node, gateway.config.node_pid)}
         self._disk_thread = trio.CapacityLimiter(1)
 
     async def __call__(self, _: Request) -> Response:
@@ -86,20 +92,39 @@ class MetricsPage:
         return Response(await self._page.get(), CONTENT_TYPE)
 
     async def _scrape(self) -> bytes:
-        config = self._gateway.config
-        reply = await self._gateway.ask_node(config.node, GetNodeMetrics(True), SCRAPE_TIMEOUT_SECONDS)
+        config, by_store = self._gateway.config, dict[int, list[Metric]]()
+        with trio.move_on_after(MACHINE_TIMEOUT_SECONDS):  # A stalled disk must not hold up the health checks.
+            stores, by_store = await trio.to_thread.run_sync(
+                _read_machine, config, abandon_on_cancel=True, limiter=self._disk_thread
+            )
+            self._stores |= stores
+        async with trio.open_nursery() as nursery:
+            for number, store in self._stores.items():
+                nursery.start_soon(self._scrape_store, store, by_store.setdefault(number, []))
+        registry = CollectorRegistry()
+        registry.register(_Families(_merged(by_store)))
+        return generate_latest(registry)
+
+    async def _scrape_store(self, store: _StoreInfo, families: list[Metric]) -> None:
+        reply = await self._gateway.ask_node(store.node, GetNodeMetrics(True), SCRAPE_TIMEOUT_SECONDS)
         is_up = isinstance(reply, NodeMetricsResponse)
-        families = [_gauge("node_up", "Whether the node has answered this scrape.", is_up), *self._process.collect()]
-        families.append(_gauge("node_id", "The id of the node.", config.node))
+        families.append(_gauge("node_up", "Whether the node has answered this scrape.", is_up))
+        families.append(_gauge("node_id", "The id of the node.", store.node))
+        families += ProcessCollector(pid=lambda: store.pid, registry=CollectorRegistry()).collect()
         if is_up:
             families += node_families(reply)
-        with trio.move_on_after(MACHINE_TIMEOUT_SECONDS):  # A stalled disk must not hold up the health checks.
-            families += await trio.to_thread.run_sync(
-                lambda: list(_machine_families(config)), abandon_on_cancel=True, limiter=self._disk_thread
-            )
-        registry = CollectorRegistry()
-        registry.register(_Families(families))
-        return generate_latest(registry)
+
+
+def _merged(by_store: dict[int, list[Metric]]) -> list[Metric]:
+    """Return one family for each name. Its samples get the label `store`, except those of a node without --cores."""
+    merged: dict[str, Metric] = {}
+    for number, families in by_store.items():
+        label = {"store": str(number)} if number else {}
+        for family in families:
+            samples = [each._replace(labels=each.labels | label) for each in family.samples]
+            family.samples = []
+            merged.setdefault(family.name, family).samples += samples
+    return list(merged.values())
 
 
 def node_families(reply: NodeMetricsResponse) -> Iterator[Metric]:
@@ -152,10 +177,20 @@ def _cluster_values(status: ClusterStatusResponse) -> list[tuple[str, str, int]]
     ]
 
 
-def _machine_families(config: GatewayConfig) -> Iterator[Metric]:
-    """Yield the metrics that need file I/O, which the gateway does in place of the node."""
+def _read_machine(config: GatewayConfig) -> tuple[dict[int, _StoreInfo], dict[int, list[Metric]]]:
+    """Return the stores of --cores, and each store's metrics that need file I/O, which the gateway does for it."""
+    root, stores = Path(config.data_dir), dict[int, _StoreInfo]()
+    directories = store_directories(root) if config.store else {0: root}
+    for number, directory in directories.items():
+        with suppress(NodeError, OSError, ValueError):
+            if number > 1 and (node := stored_node_id(directory)):
+                stores[number] = _StoreInfo(node, int((directory / "lock").read_text()))
+    return stores, {number: list(_machine_families(config, each)) for number, each in directories.items()}
+
+
+def _machine_families(config: GatewayConfig, directory: Path) -> Iterator[Metric]:
     with suppress(OSError):
-        usage = shutil.disk_usage(config.data_dir)
+        usage = shutil.disk_usage(directory)
         yield _gauge("disk_size_bytes", "Size of the file system that holds the data directory.", usage.total)
         yield _gauge("disk_free_bytes", "Free space in the file system that holds the data directory.", usage.free)
     if config.tls_dir is not None:

@@ -5,6 +5,7 @@ The drivers, under trio:
 - `server`: accepts connections, and holds what they share.
 - `connection`: one logged-in client, with its timers and its cancellation.
 - `login`: the startup of a connection, up to the proof of its password.
+- `siblings`: shares the connections and the cancel requests with the machine's other workers.
 - `channel`: a socket with optional TLS.
 - `threads`: the long work that cannot pause, such as parsing and planning a large statement.
 - `preemption`: the turns of long statements, and pauses inside slow expressions.

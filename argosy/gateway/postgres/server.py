@@ -5,6 +5,7 @@ import os
 import socket
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import trio
@@ -19,6 +20,7 @@ from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
 from argosy.gateway.postgres.databases import Databases
 from argosy.gateway.postgres.housekeeping import return_memory
 from argosy.gateway.postgres.login import ALPN_PROTOCOL, CancelRequest, Client, Login
+from argosy.gateway.postgres.siblings import KEY_BYTES, PID_BYTES, Siblings
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.transport.address import is_loopback
 from argosy.ranges.placement.protocol.access import AccessRules, User
@@ -37,7 +39,6 @@ STARTUP_SECONDS: Final = 20.0
 ACCESS_CHECK_SECONDS: Final = 1.0
 ACCEPT_RETRY_SECONDS: Final = 0.1  # the pause when the process has no file descriptor left
 ENGINES_MAX: Final = 32  # At most this many engines keep their caches without a connection.
-_PID_BYTES: Final = 4
 
 
 async def serve(gateway: Gateway, listener: socket.socket) -> None:
@@ -48,8 +49,10 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
     async with trio.open_nursery() as nursery:
         nursery.start_soon(restarting, gateway.log, server.follow_access_rules)
         nursery.start_soon(restarting, gateway.log, server.share_resources)
+        nursery.start_soon(restarting, gateway.log, partial(server.siblings.receive_cancels, server.cancel))
         while True:
             await trio.lowlevel.wait_readable(listener)
+            await server.siblings.defer_to_idler()
             try:
                 accepted, address = listener.accept()
             except BlockingIOError:
@@ -57,6 +60,7 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
             except OSError:
                 await trio.sleep(ACCEPT_RETRY_SECONDS)
                 continue
+            server.siblings.count_connections(1)
             nursery.start_soon(server.serve_connection, accepted, address[0])
 
 
@@ -72,7 +76,8 @@ class _Server:
         tls_dir = gateway.config.tls_dir
         self._shared, self._is_public = Shared(gateway, Logins(gateway)), is_public
         self._certificate = None if tls_dir is None else ServerCertificate(tls_dir, [ALPN_PROTOCOL])
-        self._workspace = system_workspace()
+        self.siblings = Siblings(gateway.config.workers)
+        self._workspace = system_workspace(self.siblings.count)
         self._workspace.clock, self._workspace.run_in_thread = Clock().now, self._shared.threads.run
         self._started_at = wall_time()
         self._databases = Databases(gateway.config.postgres_defaults)
@@ -112,7 +117,9 @@ class _Server:
             try:
                 client = await self._log_in(channel)
                 if isinstance(client, CancelRequest):
-                    self._cancel(client.key)
+                    self.cancel(client.key)
+                    with trio.move_on_after(STARTUP_SECONDS):
+                        await self.siblings.forward_cancel(client.key)
                 else:
                     await self._serve_client(channel, client)
             except Disconnected:
@@ -122,6 +129,8 @@ class _Server:
             except Exception as error:
                 self._shared.log_internal_error(error)
                 channel.write(error_response(SqlError("XX000", "internal error"), "FATAL"))
+            finally:
+                self.siblings.count_connections(-1)
 
     async def _log_in(self, channel: Channel) -> Client | CancelRequest:
         if len(self._starting) >= STARTING_MAX:
@@ -136,8 +145,9 @@ class _Server:
                 self._starting.pop(scope, None)
         raise Disconnected
 
-    def _cancel(self, key: bytes) -> None:
-        connection = self._connections.get(key[:_PID_BYTES])
+    def cancel(self, key: bytes) -> None:
+        """Cancel the statement of the connection with this key, if this worker has it."""
+        connection = self._connections.get(key[:PID_BYTES])
         if connection is not None and hmac.compare_digest(connection.key, key):
             connection.cancel()
 
@@ -155,7 +165,8 @@ class _Server:
         )
         if warning:
             session.warn(warning)
-        connection = self._connections[pid] = Connection(self._shared, channel, client, session, pid + os.urandom(4))
+        key = pid + os.urandom(KEY_BYTES - PID_BYTES)
+        connection = self._connections[pid] = Connection(self._shared, channel, client, session, key)
         try:
             await connection.serve()
         finally:
@@ -174,9 +185,8 @@ class _Server:
         return Backend(is_admin=role.is_admin, can_write=role.can_write, roles=roles)
 
     def _new_pid(self) -> bytes:
-        """Return a positive process id. It is random, so that those of different gateways differ too."""
         while True:
-            pid = (int.from_bytes(os.urandom(_PID_BYTES)) >> 1 or 1).to_bytes(_PID_BYTES)
+            pid = self.siblings.random_pid()
             if pid not in self._connections:
                 return pid
 

@@ -44,7 +44,7 @@ def main(config: GatewayConfig, heartbeats: int) -> None:
     """
     os.set_blocking(heartbeats, False)
     exit_with_parent(config.node_pid)
-    with node_log(config.log_json) as log:
+    with node_log(config.log_json, config.store) as log:
         trio.run(_serve, config, heartbeats, log)
 
 

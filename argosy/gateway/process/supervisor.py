@@ -1,9 +1,10 @@
-"""The node's side of its gateway processes. A thread watches each, so the node's event loop is not involved."""
+"""The supervision of child processes, such as a node's gateways. A thread watches each, outside any event loop."""
 
 import os
 import socket
 import subprocess
 import threading
+from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -12,6 +13,7 @@ from typing import Final
 
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.log import Log
+from argosy.gateway.base.workers import ABSENT
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.gateway.process.watchdog import POLL_SECONDS, CpuUsage, Watchdog
 from argosy.node.base.child_process import private_descriptor, start_child, stop_child
@@ -28,7 +30,10 @@ class Gateways:
         by_process: dict[str, dict[str, int]] = {}
         for name, descriptor in sorted(config.listeners.items()):
             by_process.setdefault(PROTOCOLS[name].process, {})[name] = descriptor
-        self._supervisors = [_Supervisor(replace(config, listeners=each), log) for each in by_process.values()]
+        self._supervisors = [
+            _GatewaySupervisor(replace(config, listeners=each, workers=config.workers if "pg" in each else None), log)
+            for each in by_process.values()
+        ]
 
     @contextmanager
     def running(self) -> Iterator[None]:
@@ -58,21 +63,25 @@ class Gateways:
         }
 
 
-class _Supervisor:
-    """The current process of one gateway. `_lock` makes sure that none starts after `stop`."""
+class ProcessSupervisor(ABC):
+    """The current process of one child, called `name` in the log. `_lock` ensures that none starts after `stop`."""
 
-    def __init__(self, config: GatewayConfig, log: Log) -> None:
+    def __init__(self, name: str, log: Log) -> None:
         self.watchdog = Watchdog()
-        self._config, self._clock = config, Clock()
-        self._log = log.bind(protocols=config.protocols)
+        self._name, self._log, self._clock = name, log, Clock()
         self._lock, self._stopping = threading.Lock(), threading.Event()
         self._child: subprocess.Popen[bytes] | None = None
 
-    def problem(self) -> str:
-        """Return what is wrong with the gateway as a sentence, or an empty string."""
-        problem = self.watchdog.problem(self._clock.now())
-        options = " and ".join(PROTOCOLS[name].option for name in self._config.listeners)
-        return problem and f"the gateway for {options} on node {self._config.node} {problem}"
+    @abstractmethod
+    def _start(self, heartbeats: int) -> subprocess.Popen[bytes]:
+        """Start a process that inherits the descriptor `heartbeats`. Raises OSError."""
+
+    @abstractmethod
+    def _on_exit(self, why: str) -> None:
+        """Handle the end of a process, or a failure to start one. Another one follows unless `stop` is called."""
+
+    def _on_heartbeat(self, data: bytes) -> None:
+        self.watchdog.on_heartbeat()
 
     def run(self) -> None:
         """Start a new process whenever one exits or hangs, until `stop`."""
@@ -83,9 +92,10 @@ class _Supervisor:
                 why = self._run_child()
             except OSError as error:
                 why = str(error)
+            self._on_exit(why)
             if not self._stopping.is_set():
                 pause = self.watchdog.on_exit(self._clock.now(), why)
-                self._log.error("the gateway has stopped and will be restarted", why=why, after_seconds=pause)
+                self._log.error(f"the {self._name} has stopped and will be restarted", why=why, after_seconds=pause)
 
     def _run_child(self) -> str:
         """Run one process to its end, and return how it ended. Raises OSError if it cannot be started."""
@@ -94,12 +104,9 @@ class _Supervisor:
             with socket.socket(fileno=private_descriptor(sender.detach())) as sender, self._lock:
                 if self._stopping.is_set():
                     return ""
-                arguments = [self._config.to_json(), str(sender.fileno())]
-                descriptors = [*self._config.listeners.values(), sender.fileno()]
-                child = self._child = start_child(CHILD_MODULE, arguments, descriptors)
-            is_hung = self._watch(child.pid, heartbeats)
-        if is_hung:
-            child.kill()
+                child = self._child = self._start(sender.fileno())
+            if is_hung := self._watch(child.pid, heartbeats):
+                child.kill()
         status = child.wait()
         if is_hung:
             return "killed because it was hung"
@@ -112,16 +119,16 @@ class _Supervisor:
         while True:
             was_silent = watchdog.is_silent
             try:
-                if not heartbeats.recv(_RECEIVE_BYTES):
+                if not (data := heartbeats.recv(_RECEIVE_BYTES)):
                     return False
-                watchdog.on_heartbeat()
+                self._on_heartbeat(data)
             except TimeoutError:
                 if watchdog.on_silence(self._clock.now(), cpu_usage(pid)):
                     return True
             if watchdog.is_silent and not was_silent:
-                self._log.warning("the gateway does not respond", pid=pid)
+                self._log.warning(f"the {self._name} does not respond", pid=pid)
             elif was_silent and not watchdog.is_silent:
-                self._log.info("the gateway responds again", pid=pid)
+                self._log.info(f"the {self._name} responds again", pid=pid)
 
     def stop(self) -> subprocess.Popen[bytes] | None:
         """Ask the process to exit, and start no other. Returns the process, if there is one."""
@@ -130,6 +137,29 @@ class _Supervisor:
         if self._child is not None:
             self._child.terminate()
         return self._child
+
+
+class _GatewaySupervisor(ProcessSupervisor):
+    """The supervisor of one gateway."""
+
+    def __init__(self, config: GatewayConfig, log: Log) -> None:
+        super().__init__("gateway", log.bind(protocols=config.protocols))
+        self._config = config
+
+    def problem(self) -> str:
+        """Return what is wrong with the gateway as a sentence, or an empty string."""
+        problem = self.watchdog.problem(self._clock.now())
+        options = " and ".join(PROTOCOLS[name].option for name in self._config.listeners)
+        return problem and f"the gateway for {options} on node {self._config.node} {problem}"
+
+    def _start(self, heartbeats: int) -> subprocess.Popen[bytes]:
+        config = self._config
+        descriptors = [*config.listeners.values(), heartbeats, *(config.workers.descriptors if config.workers else ())]
+        return start_child(CHILD_MODULE, [config.to_json(), str(heartbeats)], descriptors)
+
+    def _on_exit(self, why: str) -> None:
+        if self._config.workers is not None:
+            self._config.workers.publish(ABSENT)
 
 
 def cpu_usage(pid: int) -> CpuUsage | None:

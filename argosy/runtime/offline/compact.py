@@ -1,7 +1,8 @@
 """`argosy.compact`, which returns the free space in a stopped node's data directory to the file system.
 
 Old versions are removed only by garbage collection through the Raft log, because all replicas must hold the same rows.
-A single node is therefore started privately for one pass. The files of any node are then rewritten.
+A single node is therefore started privately for one pass. The files of any node, and of its further stores,
+are then rewritten.
 """
 
 import os
@@ -15,6 +16,7 @@ from argosy.api.backup_methods import KEEP_EVERYTHING_SECONDS
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.storage.compaction import compact_files, directory_bytes
+from argosy.node.storage.disk.data_dir import store_directories
 from argosy.node.storage.recovery import open_stopped_node
 from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.placement.metadata.format import CatalogStorage
@@ -63,18 +65,21 @@ def compact(
     if not isinstance(retention_seconds, (int, float)) or not retention_seconds >= 0:
         raise BadInput(f"retention_seconds must be a number of seconds, 0 or more, not {retention_seconds!r}")
     root, report = Path(os.fspath(directory)).absolute(), progress or (lambda stage, done, total: None)
+    stores = store_directories(root).values()
     with open_stopped_node(root, affected_groups) as node:
-        size_before, own_id = directory_bytes(root), node.identity.node
+        size_before, own_id = sum(map(directory_bytes, stores)), node.identity.node
         members = {each.node for each in CatalogStorage(node.view).nodes() if each.state != "removed"}
-        is_alone = members == {own_id} and all(each == own_id for each, _ in node.identity.routes)
+        has_peers = len(stores) > 1 or any(each != own_id for each, _ in node.identity.routes)
+        is_alone = members == {own_id} and not has_peers
     held = False
     if is_alone:
         report("collecting garbage", 0, 0)
         options = NodeOptions(root, retention=Retention(KEEP_EVERYTHING_SECONDS), attachable=False)
         with open_blocking(options, False, TIMEOUT_SECONDS) as db:
             held = db.runner.run(_collect(db._core.with_keyspace(SYSTEM_SPACE), retention_seconds))
-    compact_files(root, report)
-    return CompactInfo(size_before, directory_bytes(root), is_alone, held)
+    for store in stores:
+        compact_files(store, report)
+    return CompactInfo(size_before, sum(map(directory_bytes, stores)), is_alone, held)
 
 
 def _collect(database: KvDatabase, retention_seconds: float) -> Coro[bool]:

@@ -2,7 +2,8 @@
 
 The identity is written to a temporary file, synced and renamed, and then the directory is synced. A crash at any moment
 therefore leaves either the old or the new identity. The subdirectories `journal` and `state` belong to
-node/storage/log/store.py and node/storage/state/store.py.
+node/storage/log/store.py and node/storage/state/store.py. The further stores of `argosy start --cores` have data
+directories of their own inside the first store's: `store2`, `store3` and so on.
 """
 
 import fcntl
@@ -28,6 +29,7 @@ FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/stora
 EARLIER_FORMATS: dict[int, int] = {1: 7}
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16
+CORES_MAX = 256
 RESTORE_DIRECTORY = "unfinished-restore"  # `argosy restore` builds a new directory's files in here.
 _NEWER_VERSION_ADVICE = "a newer version, such as the one that last ran on it; a finished upgrade cannot be rolled back"
 _MAGIC = b"argosy identity\n"
@@ -263,6 +265,28 @@ def has_peers(path: Path) -> bool:
     """Return whether the directory belongs to a multi-node cluster, without locking it. Raises `DirectoryError`."""
     identity = _read_identity(path)[1]
     return identity is not None and any(node != identity.node for node, _ in identity.routes)
+
+
+def store_directories(root: Path, count: int = 0) -> dict[int, Path]:
+    """Return the data directories of the stores in `root` by their numbers, starting with `root` itself as number 1.
+
+    If there are fewer than `count`, the result also has the paths for the missing ones.
+    """
+    try:
+        names = set(os.listdir(root))
+    except (OSError, ValueError):
+        names = set()  # Opening the directory reports the problem.
+    # A store whose link is broken, or whose identity is lost, counts too. It must not be replaced silently.
+    numbers = range(2, CORES_MAX + 1)
+    present = [number for number in numbers if f"store{number}" in names]
+    missing = [number for number in numbers if number not in present][: max(0, count - 1 - len(present))]
+    return {1: root, **{number: root / f"store{number}" for number in sorted(present + missing)}}
+
+
+def stored_node_id(path: Path) -> int:
+    """Return the directory's node id without locking it, or 0 if it has none. Raises `DirectoryError`."""
+    identity = _read_identity(path)[1]
+    return 0 if identity is None else identity.node
 
 
 def _open_lock_file(root: Path) -> int:

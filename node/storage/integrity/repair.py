@@ -23,6 +23,7 @@ from argosy.node.base.spans import Span, SpanSet
 from argosy.node.base.terminal import format_groups
 from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone, encode_quarantine
 from argosy.node.raft.membership import all_members
+from argosy.node.storage.disk.data_dir import store_directories
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
 from argosy.node.storage.disk.suspect_marker import MARKER_FILE, clear_suspect_marker, diverged_replicas, is_suspect
@@ -137,13 +138,14 @@ def classify_damage(
 def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target: Path) -> None:
     """Copy the data directory of the state store in `path` to a new one, with only the readable rows.
 
-    Replicas that are the only copy keep what is left of their rows. Raises `DiskError`.
+    Replicas that are the only copy keep what is left of their rows. Further stores are left out. Raises
+    `DiskError`.
     """
 
     def excluded_files(directory: str, names: list[str]) -> list[str]:
-        return (
-            [name for name in names if name.endswith(".mdb") or name == MARKER_FILE] if Path(directory) == path else []
-        )
+        if Path(directory) == path:
+            return [name for name in names if name.endswith(".mdb") or name == MARKER_FILE]
+        return [each.name for number, each in store_directories(Path(directory)).items() if number > 1]
 
     import shutil  # It loads the compression libraries, which an ordinary start does not need.
 

@@ -21,4 +21,6 @@ def test_ctrl_c_during_forced_shutdown_raises_keyboard_interrupt(tmp_path, monke
 
     monkeypatch.setattr(start, "TrioDriver", Driver)
     with pytest.raises(KeyboardInterrupt):
-        start.run(str(tmp_path), "127.0.0.1:0", None, None, (), None, False, 3_600.0, False)
+        start.start_command.callback(
+            **start.start_command.make_context("start", [f"--data={tmp_path}", "--listen=127.0.0.1:0"]).params
+        )

@@ -1,0 +1,216 @@
+"""`argosy start --cores` on real processes: growth, shared ports, supervision, and the commands on its directory."""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from http.client import HTTPConnection
+
+import psycopg
+import pytest
+from click.testing import CliRunner
+from prometheus_client.parser import text_string_to_metric_families
+
+import argosy
+from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
+from argosy.bench.harness.processes import free_ports
+from argosy.cli import main
+from tests.live.test_dev import is_alive
+from tests.live.test_gateway import cli, fetch
+
+KEYS = "abcd"
+
+
+class Machine:
+    """One data directory, and the supervisor that currently runs on it."""
+
+    def __init__(self, directory):
+        self.data, self._log, self.process = directory, directory.with_suffix(".log"), None
+
+    def start(self, cores, *options):
+        command = [sys.executable, "-m", "argosy.cli", "start", f"--data={self.data}", "--listen=127.0.0.1:0"]
+        with self._log.open("wb") as log:
+            self.process = subprocess.Popen([*command, f"--cores={cores}", "--log-json", *options], stderr=log)
+        self.address = self.logged("serving", cores)[0]["address"]
+
+    def logged(self, event, count=1):
+        def records():
+            lines = self._log.read_text().split("\n")[:-1]
+            found = [record for record in map(json.loads, lines) if record["event"].startswith(event)]
+            return len(found) >= count and found
+
+        return wait_for(f"{count} times {event!r}", records)
+
+    def pids(self):
+        return [int(lock.read_text()) for lock in [self.data / "lock", *sorted(self.data.glob("store*/lock"))]]
+
+    def ask(self, command):
+        return json.loads(CliRunner().invoke(main, [command, f"--data={self.data}", "--json"]).stdout or "[]")
+
+    def holders(self):
+        return [[replica["node"] for replica in each["replicas"]] for each in self.ask("ranges")]
+
+    def stop(self, signum=signal.SIGTERM):
+        self.process.send_signal(signum)
+        return self.process.wait(START_SECONDS_MAX)
+
+    def close(self):
+        if self.process is not None:
+            self.stop(signal.SIGKILL)
+            print(self._log.read_text())
+
+
+@pytest.fixture
+def machine(tmp_path):
+    with ExitStack() as stack:
+
+        def make(name="data"):
+            stack.callback((made := Machine(tmp_path / name)).close)
+            return made
+
+        yield make
+
+
+def fails(*arguments):
+    result = CliRunner().invoke(main, list(map(str, arguments)))
+    assert result.exit_code == 1, result.output
+    return result.output
+
+
+def check_sql_workers(url):
+    with ExitStack() as stack, ThreadPoolExecutor(1) as pool:
+        connections = {}
+        for _ in range(40):  # A worker that is slow to wake up can miss some.
+            connection = stack.enter_context(psycopg.connect(url, autocommit=True))
+            connections[connection.info.backend_pid % 2] = connection
+            if len(connections) == 2:
+                break
+        for holder, waiter in ((connections[0], connections[1]), (connections[1], connections[0])):
+            holder.execute("SELECT pg_advisory_lock(7)")
+            assert not waiter.execute("SELECT pg_try_advisory_lock(7)").fetchone()[0]
+            # A cancel request goes to the worker with fewer connections, which is now the holder's.
+            extra = []
+            while sum(each.info.backend_pid % 2 == waiter.info.backend_pid % 2 for each in extra) < 2:
+                extra.append(stack.enter_context(psycopg.connect(url)))
+            for each in extra:
+                if each.info.backend_pid % 2 == holder.info.backend_pid % 2:
+                    each.close()
+            waiting = pool.submit(waiter.execute, "SELECT pg_advisory_lock(7)")
+            query = f"SELECT 1 FROM pg_locks WHERE NOT granted AND pid = {waiter.info.backend_pid}"
+            try:
+                wait_for("the wait", lambda: holder.execute(query).fetchall())  # noqa: B023
+                waiter.cancel_safe()
+                assert isinstance(waiting.exception(START_SECONDS_MAX), psycopg.errors.QueryCanceled)
+            finally:
+                holder.execute("SELECT pg_advisory_unlock(7)")
+            for each in extra:
+                each.close()
+
+
+def check_metrics(port):
+    page = fetch(HTTPConnection("127.0.0.1", port, timeout=START_SECONDS_MAX), "/metrics")[1]
+    assert page.count("# TYPE argosy_replicas ") == 1
+    families = {family.name: family.samples for family in text_string_to_metric_families(page)}
+    assert {each.labels["store"]: each.value for each in families["argosy_node_id"]} == {"1": 1, "2": 2}
+    for name in ("argosy_replicas", "argosy_disk_free_bytes", "process_resident_memory_bytes"):
+        assert {each.labels["store"] for each in families[name] if each.value} == {"1", "2"}
+
+
+def check_stopped_directory(data, tmp_path):
+    assert "holds 2 stores" in fails("start", "--data", data, "--listen=127.0.0.1:0")
+    assert "--cores 2" in fails("get", "a", "--data", data)
+    with pytest.raises(argosy.DirectoryError, match="holds 2 stores"):
+        argosy.open(data)
+    second = argosy.compact(data / "store2").size_after
+    assert second < argosy.compact(data).size_before - second
+    report = json.loads(cli("check", "--data", data, "--json", "--salvage-to", tmp_path / "copy"))
+    assert report["ranges"] == len(KEYS) + 1 and (tmp_path / "copy/store2/identity").exists()
+    assert "; node 2: " in cli("recover", "collect", "--data", data, "--output", tmp_path / "collected")
+
+
+def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
+    one, (pg_port, http_port) = machine(), free_ports(2)
+    with argosy.open(one.data) as db:
+        for key in KEYS:
+            db.put(key, key)
+    one.start(2, f"--pg-listen=127.0.0.1:{pg_port}", f"--http=127.0.0.1:{http_port}")
+    for key in KEYS:
+        cli("split", key, "--connect", one.address)
+    workers = [each["gateway_pid"] for each in one.logged("the gateway is running", 3)]
+    check_sql_workers(f"postgresql://argosy@127.0.0.1:{pg_port}/argosy")
+    wait_for("evenly spread ranges", lambda: sorted(Counter(map(tuple, one.holders())).values()) == [2, 3])
+    assert [dict(each["labels"])["host"] for each in one.ask("nodes")] == [os.uname().nodename] * 2
+    check_metrics(http_port)
+
+    os.kill(one.pids()[1], signal.SIGKILL)
+    assert one.logged("the store has stopped and will be restarted")[0]["store"] == 2
+    with argosy.connect(one.address, timeout=START_SECONDS_MAX) as db:
+        assert [db.get(key) for key in KEYS] == [key.encode() for key in KEYS]
+    processes = one.pids() + workers
+    one.stop(signal.SIGKILL)
+    wait_for("all processes to exit", lambda: not any(map(is_alive, processes)))
+    check_stopped_directory(one.data, tmp_path)
+
+    one.start(2)
+    wait_for("a healthy cluster", lambda: one.ask("status")["healthy"])
+    cli("decommission", 2, "--yes", "--data", one.data)
+    one.logged("the store is not restarted")
+    assert one.stop(signal.SIGINT) == 0
+    (one.data / "store2").rename(tmp_path / "removed")
+    with argosy.open(one.data) as db:
+        assert [db.get(key) for key in KEYS] == [key.encode() for key in KEYS]
+
+
+def test_no_store_joins_if_the_port_of_one_is_taken(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        listen = f"--listen=127.0.0.1:{taken.getsockname()[1] - 1}"
+        assert "store 2 needs a port" in fails("start", "--data", tmp_path / "data", listen, "--cores=2")
+    assert not (tmp_path / "data").exists()
+    assert "use a lower port" in fails("start", "--data", tmp_path, "--listen=127.0.0.1:65535", "--cores=2")
+
+
+@pytest.mark.long
+def test_machines_with_tls_are_replicated_drained_upgraded_and_removed_as_a_whole(machine, tmp_path):
+    cli("cert", "ca", tmp_path / "ca")
+    cli("cert", "node", tmp_path / "tls", "--authority", tmp_path / "ca")
+    tls, machines = f"--tls-dir={tmp_path / 'tls'}", [machine(name) for name in "wxyz"]
+    first, second, third, fourth = machines
+    first.start(2, tls)
+    join = f"--join={first.address}"
+    for key in KEYS:
+        cli("split", key, "--data", first.data)
+    second.start(2, tls, join)
+    third.start(2, tls, join)
+
+    def is_on_machines(expected):
+        return all(sorted((node + 1) // 2 for node in nodes) == expected for nodes in first.holders())
+
+    wait_for("a replica on each machine", lambda: is_on_machines([1, 2, 3]) and not first.ask("status")["moving"])
+    assert "only 2 nodes can hold them" in fails("decommission", 5, "--yes", "--data", first.data)
+    cli("drain", 5, "--yes", "--data", first.data)
+    assert [(each["state"], each["leaders"]) for each in first.ask("nodes")[4:]] == [("draining", 0)] * 2
+    assert third.stop() == 0
+    third.start(2, tls, join)
+    wait_for("the end of the drain", lambda: (status := first.ask("status"))["healthy"] and not status["draining"])
+    assert len(json.loads(cli("upgrade", "finalize", "--data", first.data, "--json"))["nodes"]) == 6
+
+    fourth.start(2, tls, join)
+    wait_for("eight nodes", lambda: (status := first.ask("status"))["healthy"] and status["nodes"] == 8)
+    cli("decommission", 5, "--yes", "--data", first.data)
+    assert third.process.wait(START_SECONDS_MAX) == 0 and is_on_machines([1, 2, 4])
+
+    cli("put", "b", "kept", "--data", first.data)
+    cli("get", "b", "--data", first.data)
+    wait_for("settled ranges", lambda: not first.ask("status")["moving"])
+    for each in (second, fourth, first):
+        each.stop()
+    cli("recover", "collect", "--data", first.data, "--output", collected := tmp_path / "collected")
+    cli("recover", "plan", "--collected", collected, "--lost=3,4,7,8", "--output", plan := tmp_path / "plan")
+    cli("recover", "apply", "--data", first.data, "--yes-lose-writes", plan)
+    first.start(2, tls)
+    assert cli("get", "b", "--data", first.data).strip() == "kept"

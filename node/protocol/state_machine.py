@@ -14,6 +14,11 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.raft.messages import Configuration
 
 
+def row_head(row: tuple[bytes, bytes] | None) -> bytes:
+    """Return a row's suffix and the first byte of its value, or zero for an empty one. None gives empty bytes."""
+    return b"" if row is None else row[0] + (row[1][:1] or b"\0")
+
+
 class StateView(Protocol):
     """The applied rows of one node, ordered by (prefix, suffix)."""
 
@@ -27,6 +32,10 @@ class StateView(Protocol):
 
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
         """Return the first (suffix, value) with this prefix, or None. Most lookups need no more than that."""
+        ...
+
+    def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
+        """Return the `row_head` of each prefix's first row, at a lower cost than as many calls of `first_row`."""
         ...
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:

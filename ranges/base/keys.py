@@ -5,6 +5,7 @@ suffix. The prefix is the range key in an order-preserving encoding. The suffix 
 version, its commit timestamp. Row values are defined in `ranges/state/mvcc.py`.
 """
 
+from collections.abc import Iterable
 from struct import Struct
 from typing import Final
 
@@ -52,6 +53,11 @@ _VERSION_SUFFIX_FORMAT: Final = Struct(">BQ")
 def encode_key(key: bytes) -> bytes:
     """Encode a range key as a row prefix. Order is preserved, and no encoded key is a prefix of another."""
     return key.replace(b"\x00", ESCAPED_ZERO) + KEY_TERMINATOR
+
+
+def encode_keys(keys: Iterable[bytes]) -> list[bytes]:
+    """Return the result of `encode_key` for each key."""
+    return [key.replace(b"\x00", ESCAPED_ZERO) + KEY_TERMINATOR for key in keys]
 
 
 def decode_key(prefix: bytes) -> bytes:

@@ -23,6 +23,7 @@ from argosy.ranges.base.keys import (
     VERSION_SUFFIX,
     decode_key,
     encode_key,
+    encode_keys,
     encoded_key_end,
     version_commit_ts,
     version_suffix,
@@ -127,11 +128,12 @@ class MvccStorage:
     - `size` counts the bytes of all rows, including prefixes and suffixes, and is the same on every replica. It is an
       estimate after a split.
     - `observer` is None unless this replica leads and the range is watched. It hears of every version and intent.
-    - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. Each is None
-      until it is needed. Whoever changes the range's span, or replaces its rows, calls `forget_spans`.
+    - `_unchanged` holds spans that long scans have read, and `_deleted` those in which no key has a value. `_counted`
+      holds unchanged spans with the number of their values. Each is None until it is needed, and `_caches` lists the
+      others. Whoever changes the range's span, or replaces its rows, calls `forget_spans`.
     """
 
-    __slots__ = ("_deleted", "_unchanged", "observer", "size", "view")
+    __slots__ = ("_caches", "_counted", "_deleted", "_unchanged", "observer", "size", "view")
 
     def __init__(self, view: StateView) -> None:
         self.view = view
@@ -139,6 +141,8 @@ class MvccStorage:
         self.observer: WriteObserver | None = None
         self._deleted: SpanCache | None = None
         self._unchanged: SpanCache | None = None
+        self._counted: SpanCache | None = None
+        self._caches: tuple[SpanCache, ...] = ()
 
     # -- point lookups -----------------------------------------------------------------------------------------------
 
@@ -186,6 +190,13 @@ class MvccStorage:
             if row[VERSION_TXN_ID] == txn_id:
                 return commit_ts, rolled_back, intent, latest
         return 0, rolled_back, intent, latest
+
+    def touched_after(self, keys: Sequence[bytes], ts: int) -> list[bytes]:
+        """Return those keys, in their order, that have an intent, a record, or a version above `ts`."""
+        heads, bound = self.view.first_heads(encode_keys(keys)), version_suffix(max(ts, 0))
+        if not any(heads):
+            return []
+        return [key for key, head in zip(keys, heads, strict=True) if head and (head < bound or ts < 0)]
 
     def writers_since(self, prefix: bytes, min_ts: int) -> dict[bytes, int]:
         """Map the id of each transaction that wrote the key at or above `min_ts` to its commit timestamp."""
@@ -293,23 +304,38 @@ class MvccStorage:
 
     def note_deleted(self, span: CachedSpan) -> None:
         """Let later scans skip a span in which no key has a value."""
-        self._deleted = self._deleted or SpanCache()
+        self._deleted = self._deleted or self._new_cache()
         self._deleted.add(span)
 
     def note_unchanged(self, span: CachedSpan) -> None:
         """Let later refreshes skip a span."""
-        self._unchanged = self._unchanged or SpanCache()
+        self._unchanged = self._unchanged or self._new_cache()
         self._unchanged.add(span)
+
+    def note_count(self, first: bytes, last: bytes, ts: int, values: int) -> None:
+        """Let later counts skip a span, if the scan that has just counted it at `ts` has noted it as unchanged."""
+        if self._unchanged is not None and next(self._unchanged.gaps(first, last, ts, False), None) is None:
+            self._counted = self._counted or self._new_cache()
+            if self._counted.first_overlapping(first, last) is None:
+                self._counted.add(CachedSpan(first, last, ts, 0, values))
+
+    def first_counted(self, first: bytes, last: bytes) -> CachedSpan | None:
+        """Return the first span of `note_count` that overlaps [first, last) and has not been written since."""
+        return None if self._counted is None else self._counted.first_overlapping(first, last)
+
+    def _new_cache(self) -> SpanCache:
+        self._caches += (SpanCache(),)
+        return self._caches[-1]
 
     def forget_spans(self) -> None:
         """Drop what scans have noted."""
-        self._deleted = self._unchanged = None
+        self._deleted = self._unchanged = self._counted = None
+        self._caches = ()
 
     def _exclude(self, prefix: bytes) -> None:
         """Take a key that gets a version or an intent out of the noted spans."""
-        for cache in (self._deleted, self._unchanged):
-            if cache is not None:
-                cache.exclude(prefix, encoded_key_end(prefix))
+        for cache in self._caches:
+            cache.exclude(prefix, encoded_key_end(prefix))
 
     def refresh_span(
         self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int
@@ -366,22 +392,17 @@ class MvccStorage:
         row = _TOMBSTONE + txn_id if value is None else _LIVE + txn_id + value
         self.view.put(prefix, version_suffix(commit_ts), row)
         self.size += len(prefix) + len(row) + 9
-        if self._deleted is not None or self._unchanged is not None:
+        if self._caches:
             self._exclude(prefix)
         if self.observer is not None:
             self.observer.on_version(prefix, commit_ts, txn_id, value)
 
     def put_versions(self, writes: Sequence[tuple[bytes, bytes | None]], commit_ts: int, txn_id: bytes) -> None:
-        """Write a version of each of the distinct range keys, as `put_version` would, but in one call of the store."""
+        """Write a version of each of the ascending range keys, as `put_version` would, but in one call of the store."""
         live, tombstone = _LIVE + txn_id, _TOMBSTONE + txn_id
-        prefixes = [encode_key(key) for key, _ in writes]
+        prefixes = encode_keys([write[0] for write in writes])
         rows = [tombstone if value is None else live + value for _, value in writes]
-        suffix = version_suffix(commit_ts)
-        self.view.put_many(prefixes, suffix, rows)
-        self.size += sum(map(len, prefixes)) + sum(map(len, rows)) + len(suffix) * len(rows)
-        if self._deleted is not None or self._unchanged is not None:
-            for prefix in prefixes:
-                self._exclude(prefix)
+        self._put_many(prefixes, version_suffix(commit_ts), rows)
         observer = self.observer
         if observer is not None:
             for prefix, (_, value) in zip(prefixes, writes, strict=True):
@@ -391,10 +412,18 @@ class MvccStorage:
         """Write an intent. A value of None stands for a deletion."""
         prefix = encode_key(intent.key)
         self._put(prefix, INTENT_SUFFIX, _encode_intent(intent, value))
-        if self._deleted is not None or self._unchanged is not None:
+        if self._caches:
             self._exclude(prefix)
         if self.observer is not None:
             self.observer.on_intent(intent.key, intent.commit_ts, intent.txn_id)
+
+    def put_intents(self, first: Intent, keys: list[bytes], values: list[bytes | None]) -> None:
+        """Write an intent like `first` on each of the ascending keys, none of which is the primary."""
+        live, deletion = _encode_intent(first, b""), _encode_intent(first, None)
+        self._put_many(encode_keys(keys), INTENT_SUFFIX, [deletion if each is None else live + each for each in values])
+        if self.observer is not None:
+            for key in keys:
+                self.observer.on_intent(key, first.commit_ts, first.txn_id)
 
     def resolve_intent(self, key: bytes, txn_id: bytes, commit_ts: int) -> bool:
         """Commit the transaction's intent at `commit_ts`, or remove it if that is 0. Returns whether it existed."""
@@ -408,6 +437,25 @@ class MvccStorage:
         if commit_ts:
             self.put_version(prefix, commit_ts, txn_id, _intent_value(row))
         return True
+
+    def commit_intents(self, keys: Sequence[bytes], txn_id: bytes, commit_ts: int) -> list[bytes]:
+        """Commit the transaction's intents on ascending keys, like `resolve_intent`. Returns the keys that had one."""
+        view, writes = self.view, list[tuple[bytes, bytes | None]]()
+        header, is_deletion = b"", False  # Most intents of a transaction differ only in their values.
+        for key, prefix in zip(keys, encode_keys(keys), strict=True):
+            row = view.get(prefix, INTENT_SUFFIX)
+            if row is None or not row.startswith(txn_id):
+                continue
+            if not header or not row.startswith(header):
+                value = _intent_value(row)
+                header, is_deletion = row[: len(row) - len(value or b"")], value is None
+            writes.append((key, None if is_deletion else row[len(header) :]))
+            self._delete(prefix, INTENT_SUFFIX, row)
+            if self.observer is not None:
+                self.observer.on_intent_removed(key, txn_id)
+        if writes:
+            self.put_versions(writes, commit_ts, txn_id)
+        return [write[0] for write in writes]
 
     def get_txn_record(self, primary: bytes, txn_id: bytes) -> int | None:
         """Return the commit timestamp in the transaction record, 0 if it is aborted, or None if there is no record."""
@@ -465,6 +513,13 @@ class MvccStorage:
     def _put(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
         self.view.put(prefix, suffix, row)
         self.size += len(prefix) + len(suffix) + len(row)
+
+    def _put_many(self, prefixes: list[bytes], suffix: bytes, rows: list[bytes]) -> None:
+        """Write a version or an intent for each of one or more ascending prefixes."""
+        self.view.put_many(prefixes, suffix, rows)
+        self.size += sum(map(len, prefixes)) + sum(map(len, rows)) + len(suffix) * len(rows)
+        for cache in self._caches:
+            cache.exclude_all(prefixes)
 
     def _delete(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
         self.view.delete(prefix, suffix)

@@ -2,7 +2,7 @@
 
 A tombstone stays for the whole retention period, so every read of the head of a queue would otherwise step over all
 items that were consumed in that time. Likewise, a commit would visit every key of a long scan again to refresh it,
-while its intents hold up other transactions.
+while its intents hold up other transactions. A count would read every row again, although most of them never change.
 
 The spans are neither stored nor replicated, and the result of a request must not depend on them. All keys are encoded.
 """
@@ -10,6 +10,8 @@ The spans are neither stored nor replicated, and the result of a request must no
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from typing import Final, NamedTuple
+
+from argosy.ranges.base.keys import encoded_key_end
 
 RUN_KEYS_MIN: Final = 16  # Stepping over fewer deleted keys is cheaper than a new seek.
 UNCHANGED_KEYS_MIN: Final = 1_024  # A shorter scan is cheap to refresh.
@@ -23,12 +25,14 @@ class CachedSpan(NamedTuple):
     """A span without intents, and without versions above `ts`.
 
     `weight` estimates the number of its keys. With 0, a write removes the whole span instead of dividing it.
+    `values` is the number of keys that have a value, if they were counted.
     """
 
     first: bytes
     last: bytes
     ts: int
     weight: int
+    values: int = 0
 
 
 class SpanCache:
@@ -66,6 +70,11 @@ class SpanCache:
             low -= 1
         return low, bisect_left(self._firsts, last)
 
+    def first_overlapping(self, first: bytes, last: bytes) -> CachedSpan | None:
+        """Return the first span that overlaps [first, last), whatever its timestamp."""
+        low, high = self._overlapping(first, last)
+        return self._spans[low] if low < high else None
+
     def add(self, found: CachedSpan) -> None:
         """Remember a span. The parts of it that are known already keep their own timestamps."""
         low, high = self._overlapping(found.first, found.last)
@@ -77,7 +86,7 @@ class SpanCache:
             spans.append(known)
             position = known.last
         if position < found.last:
-            spans.append(CachedSpan(position, found.last, found.ts, found.weight))
+            spans.append(CachedSpan(position, found.last, found.ts, found.weight) if spans else found)
         while len(spans) > ADJACENT_SPANS_MAX:
             ts, index = min([(max(spans[index].ts, spans[index + 1].ts), index) for index in range(len(spans) - 1)])
             left, right = spans[index], spans.pop(index + 1)
@@ -95,6 +104,14 @@ class SpanCache:
         self._replace(
             index, index + 1, [side for side in sides if side.first < side.last and weight >= RUN_KEYS_MIN // 2]
         )
+
+    def exclude_all(self, prefixes: list[bytes]) -> None:
+        """Take one or more keys, which are sorted, out of their spans."""
+        low, high = self._overlapping(prefixes[0], encoded_key_end(prefixes[-1]))
+        for span in self._spans[low:high]:
+            inside = prefixes[bisect_left(prefixes, span.first) : bisect_left(prefixes, span.last)]
+            for prefix in inside if span.weight else inside[:1]:
+                self.exclude(prefix, encoded_key_end(prefix))
 
     def _replace(self, low: int, high: int, spans: list[CachedSpan]) -> None:
         self._spans[low:high] = spans

@@ -5,7 +5,7 @@ is not replicated. A new leader makes up for the lost entries by using a fresh t
 L2).
 """
 
-from bisect import bisect_left, bisect_right, insort
+from bisect import bisect_left, bisect_right
 from typing import Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
@@ -124,7 +124,7 @@ class RangeLeaderState:
         self.ttl_leases: object = None
         self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry
-        self.in_flight: dict[bytes, list[int]] = {}
+        self.in_flight: dict[bytes, tuple[int, ...]] = {}
         # Used as a set. An empty set takes four times as much memory, and every range has one.
         self.parked: dict[tuple[Any, ...], None] = {}
         self._recent: dict[bytes, int] = {}
@@ -192,21 +192,44 @@ class RangeLeaderState:
             return min_commit_ts
         return 0 if max_ts & LOGICAL_MAX == LOGICAL_MAX else max_ts + 1
 
-    def keys_in_use(self, keys: set[bytes], ts: int) -> set[bytes]:
-        """Return at least those `keys` that have an in-flight write, or a cache entry at or above `ts`."""
-        in_use = (self.in_flight.keys() & keys) | (self._recent.keys() & keys) | (self._older.keys() & keys)
-        spans = self._spans
-        if spans is not None and max(spans.timestamps, default=0) >= ts:
-            in_use.update([key for key in keys if spans.get(key) >= ts])
+    def keys_in_use(self, keys: list[bytes], ts: int, start_ts: int) -> set[bytes]:
+        """Return those ascending `keys` that have an in-flight write, or another's cache entry at or above `ts`."""
+        in_use = set(filter(self.in_flight.__contains__, keys))
+        for reads in (self._recent, self._older):
+            in_use.update([key for key in filter(reads.__contains__, keys) if ts <= reads[key] != start_ts])
+        if self._spans is not None:
+            starts, timestamps = self._spans.starts, self._spans.timestamps
+            for step in range(max(bisect_right(starts, keys[0]) - 1, 0), bisect_right(starts, keys[-1])):
+                if ts <= timestamps[step] != start_ts and timestamps[step]:
+                    in_use.update(keys[bisect_left(keys, starts[step]) : bisect_left(keys, starts[step + 1])])
         return in_use
 
     def register_write(self, key: bytes, commit_ts: int) -> None:
         """Register a proposed write of the key at `commit_ts`."""
         in_flight = self.in_flight.get(key)
         if in_flight is None:
-            self.in_flight[key] = [commit_ts]
+            self.in_flight[key] = (commit_ts,)
         else:
-            insort(in_flight, commit_ts)
+            self.in_flight[key] = tuple(sorted((*in_flight, commit_ts)))
+
+    def register_writes(self, keys: list[bytes], commit_ts: int) -> None:
+        """Register a proposed write of each of the distinct keys at `commit_ts`."""
+        if self.in_flight.keys().isdisjoint(keys):
+            self.in_flight.update(dict.fromkeys(keys, (commit_ts,)))
+        else:
+            for key in keys:
+                self.register_write(key, commit_ts)
+
+    def release_writes(self, keys: list[bytes], commit_ts: int) -> list[bytes]:
+        """Unregister the writes of `register_writes`, and return the keys on which requests are parked."""
+        if self.parked or list(map(self.in_flight.get, keys)).count((commit_ts,)) != len(keys):
+            return [key for key in keys if self.release_write(key, commit_ts)]
+        if len(keys) == len(self.in_flight):
+            self.in_flight.clear()
+        else:
+            for key in keys:
+                del self.in_flight[key]
+        return []
 
     def release_write(self, key: bytes, commit_ts: int) -> bool:
         """Unregister a write that was applied or rejected. Returns True if requests are parked on the key."""
@@ -217,7 +240,8 @@ class RangeLeaderState:
         if len(in_flight) == 1:
             del self.in_flight[key]
         else:
-            in_flight.remove(commit_ts)
+            position = in_flight.index(commit_ts)
+            self.in_flight[key] = in_flight[:position] + in_flight[position + 1 :]
         return bool(self.parked) and self.wake(("key", key))
 
     def is_blocked(self, key: bytes, read_ts: int) -> bool:

@@ -5,9 +5,10 @@ modules that define msgspec structs.
 
 - `read`: point reads and scans.
 - `export`: one page of a backup.
-- `values`: scans that return only values, in bulk.
+- `stored`: the part of a long scan that reads the rows on disk in bulk.
+- `values`: scans that return only values, or count them.
 - `put`: autocommit puts.
-- `sorted_writes`: selects the keys of a large one-phase commit that need a check.
+- `sorted_writes`: selects the keys of a large one-phase commit or prewrite that need a check.
 - `conditional`: conditional puts and adds.
 - `etcd`: the envelope of etcd values, comparisons, and the write of one such key.
 - `intents`: prewrites, waiting for intents, and intent resolution.

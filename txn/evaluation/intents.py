@@ -11,8 +11,10 @@ from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.pauses import wait_for_pauses
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_admit, put_intents_if_untouched
 from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
 from argosy.txn.protocol.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
+from argosy.txn.protocol.validation import are_valid_keys
 
 PrewriteFields = tuple[
     bytes, int, int, int, tuple[tuple[bytes, bytes | None, bool], ...], bytes, tuple[bytes, ...], bool
@@ -67,7 +69,8 @@ def admit_prewrite(
         return delay
     if leader_state.write_pauses and (wait := wait_for_pauses(leader_state, writes, priority, request.arrived_at, now)):
         return wait
-    for key, _, _ in writes:
+    keys = keys_of(writes)
+    for key in keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, start_ts):
         row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
         if row is not None and row[:TXN_ID_BYTES] != txn_id:
             return wait_or_die(machine, decode_intent(key, row), priority, txn_id, request, now)
@@ -75,8 +78,12 @@ def admit_prewrite(
         if not commit_ts:
             return Answer(TimestampPushed())
         key_commit_ts.append(commit_ts)
-    for (key, _, _), commit_ts in zip(writes, key_commit_ts, strict=True):
-        leader_state.register_write(key, commit_ts)
+    if len(keys) >= SORTED_WRITES_MIN:
+        key_commit_ts = [max(key_commit_ts)] * len(keys)
+        leader_state.register_writes(keys, key_commit_ts[0])
+    else:
+        for key, commit_ts in zip(keys, key_commit_ts, strict=True):
+            leader_state.register_write(key, commit_ts)
     return Proposal(machine.propose(request, 0, key_commit_ts).header, build_batch)
 
 
@@ -86,6 +93,8 @@ def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_com
     if machine.min_start_ts >= start_ts:
         return ApplyResult(StartTsTooOld(0))
     aborted = machine.start <= primary < machine.end and machine.mvcc.get_txn_record(primary, txn_id) == 0
+    if len(writes) >= SORTED_WRITES_MIN and not aborted and _apply_at_once(machine, prewrite, key_commit_ts):
+        return ApplyResult(tuple(key_commit_ts))
     assigned: list[int] = []
     errors: list[PrewriteError] = []
     for (key, _, was_read), commit_ts in zip(writes, key_commit_ts, strict=True):
@@ -115,6 +124,18 @@ def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_com
     if machine.leader_state is not None and machine.leader_state.write_gate is not None:
         machine.leader_state.write_gate.on_written(writes, priority)
     return ApplyResult(tuple(assigned))
+
+
+def _apply_at_once(machine: RangeStateMachine, prewrite: PrewriteFields, key_commit_ts: Sequence[int]) -> bool:
+    """Apply a large prewrite and return True, if it has one timestamp and needs no checks (rule C2b)."""
+    txn_id, start_ts, priority, _, writes, primary, keys, reads_in_write_set = prewrite
+    key, commit_ts = writes[0][0], key_commit_ts[0]
+    first = Intent(key, txn_id, start_ts, priority, commit_ts, primary, keys, reads_in_write_set and key == primary)
+    if key_commit_ts.count(commit_ts) != len(writes) or not put_intents_if_untouched(machine.mvcc, first, writes):
+        return False
+    if machine.leader_state is not None and machine.leader_state.write_gate is not None:
+        machine.leader_state.write_gate.on_written(writes, priority)
+    return True
 
 
 def _check_key(
@@ -174,6 +195,8 @@ def release_prewrites(
 ) -> Sequence[bytes]:
     """Remove the keys of the prewrites from the in-flight writes. Returns the keys that have waiters."""
     keys = [key for prewrite in prewrites for key, _, _ in prewrite[4]]
+    if len(keys) >= SORTED_WRITES_MIN and len(prewrites) == 1:
+        return leader_state.release_writes(keys, key_commit_ts[0])
     return [
         key for key, commit_ts in zip(keys, key_commit_ts, strict=True) if leader_state.release_write(key, commit_ts)
     ]
@@ -190,6 +213,12 @@ def resolve_intents(
     A key without an intent of its transaction has already been resolved.
     """
     wake_tokens: list[Hashable] = []
+    count, txn_id = len(keys), txn_ids[:TXN_ID_BYTES]
+    is_large_commit = count >= SORTED_WRITES_MIN and min(key_commit_ts) == max(key_commit_ts) > 0
+    if is_large_commit and txn_ids == txn_id * count and are_valid_keys(keys, ascending=True):
+        for key in machine.mvcc.commit_intents(keys, txn_id, key_commit_ts[0]):
+            wake_tokens += machine.intent_wake_tokens(key, txn_id)
+        return list(dict.fromkeys(wake_tokens))
     offset = 0
     for key, commit_ts in zip(keys, key_commit_ts, strict=True):
         txn_id = txn_ids[offset : offset + TXN_ID_BYTES]

@@ -1,6 +1,10 @@
 """Evaluation of point reads and scans against a range's MVCC data (rules R1 to R4)."""
 
+from bisect import bisect_left
 from dataclasses import dataclass
+from itertools import accumulate
+from operator import add
+from typing import Final
 
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
@@ -10,6 +14,8 @@ from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent
 from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import ReadResponse
+
+HEAD_ROWS: Final = 64  # A forward scan reads in bulk once it has found this many rows, if it may return many more.
 
 
 def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[bytes, ...], read_ts: int) -> Answer | Wait:
@@ -49,12 +55,16 @@ def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: in
 
 @dataclass(slots=True)
 class ScanResult:
-    """The rows that a scan found, the intent that stopped it if any, and the key at which to resume."""
+    """The rows that a scan found, the intent that stopped it if any, and the key at which to resume.
+
+    `is_unchanged` means that the covered keys are known to have no later write.
+    """
 
     rows: list[tuple[bytes, bytes]]
     intent: Intent | None = None
     resume_key: bytes | None = None
     keys_scanned: int = 0
+    is_unchanged: bool = False
 
 
 def scan_span(
@@ -64,10 +74,54 @@ def scan_span(
 
     Long runs of deleted keys are noted for later scans to skip, and long pages without later writes for refreshes.
     """
-    rows_left = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
+    rows_max = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
     bytes_left = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
-    result, mvcc, read_suffix = ScanResult([]), machine.mvcc, version_suffix(read_ts)
-    rows, key, keys_scanned, is_unchanged = result.rows, b"", 0, rows_left >= UNCHANGED_KEYS_MIN
+    result, mvcc = ScanResult([], None, None, 0, rows_max >= UNCHANGED_KEYS_MIN), machine.mvcc
+    head_rows = rows_max if reverse or rows_max < 4 * HEAD_ROWS else HEAD_ROWS
+    bytes_left = _scan_each(result, mvcc, first, last, read_ts, head_rows, bytes_left, reverse)
+    position = result.resume_key
+    if position is not None and len(result.rows) == head_rows < rows_max and bytes_left > 0 and result.intent is None:
+        result.keys_scanned -= 1  # The key at `position` is visited again.
+        if not _scan_in_bulk(result, mvcc, position, last, read_ts, rows_max - head_rows, bytes_left):
+            _scan_each(result, mvcc, position, last, read_ts, rows_max - head_rows, bytes_left, False)
+    if result.is_unchanged and result.intent is None:
+        low, high = (result.resume_key or first, last) if reverse else (first, result.resume_key or last)
+        note_unchanged(mvcc, low, high, read_ts, result.keys_scanned)
+    result.keys_scanned = result.keys_scanned or 1
+    return result
+
+
+def note_unchanged(mvcc: MvccStorage, first: bytes, last: bytes, read_ts: int, keys_scanned: int) -> None:
+    """Remember that a span has no write above `read_ts`, if it is long enough."""
+    if keys_scanned >= UNCHANGED_KEYS_MIN:
+        mvcc.note_unchanged(CachedSpan(encode_key(first), encode_key(last), read_ts, 0))
+
+
+def _scan_in_bulk(
+    result: ScanResult, mvcc: MvccStorage, first: bytes, last: bytes, read_ts: int, rows_left: int, bytes_left: int
+) -> bool:
+    """Continue a forward scan with rows on disk. Returns False, and changes nothing, if they do not allow that."""
+    from argosy.txn.evaluation.stored import scan_stored  # It loads LMDB, which a client does not need.
+
+    stored = scan_stored(mvcc, first, last, read_ts, rows_left, bytes_left)
+    if stored is None or 2 * len(stored.rows) < stored.keys_scanned:  # Only `_scan_each` notes deleted keys.
+        return False
+    keys, values = stored.keys(), stored.values()
+    count = 1 + bisect_left(list(accumulate(map(add, map(len, keys), map(len, values)))), bytes_left)
+    result.rows += zip(keys[:count], values, strict=False)
+    result.resume_key = keys[count] if count < len(keys) else stored.resume_key
+    result.keys_scanned += stored.keys_scanned
+    result.is_unchanged = result.is_unchanged and stored.is_unchanged
+    return True
+
+
+def _scan_each(
+    result: ScanResult, mvcc: MvccStorage, first: bytes, last: bytes, read_ts: int, rows_left: int, bytes_left: int,
+    reverse: bool,
+) -> int:  # fmt: skip
+    """Continue a scan key by key, and return the bytes that its reply has left."""
+    rows, key, keys_scanned, is_unchanged = result.rows, b"", result.keys_scanned, result.is_unchanged
+    result.resume_key, read_suffix = None, version_suffix(read_ts)
     run: list[bytes] = []  # the prefixes of the deleted keys since `run_start`
     run_start = last if reverse else first
     for prefix, suffix, row in mvcc.scan_undeleted(encode_key(first), encode_key(last), read_ts, reverse):
@@ -100,11 +154,8 @@ def scan_span(
             _end_run(mvcc, run, run_start, read_ts, reverse)
     if run:
         _end_run(mvcc, run, run_start, read_ts, reverse)
-    if is_unchanged and keys_scanned >= UNCHANGED_KEYS_MIN and result.intent is None:
-        low, high = (result.resume_key or first, last) if reverse else (first, result.resume_key or last)
-        mvcc.note_unchanged(CachedSpan(encode_key(low), encode_key(high), read_ts, 0))
-    result.keys_scanned = keys_scanned or 1
-    return result
+    result.keys_scanned, result.is_unchanged = keys_scanned, is_unchanged
+    return bytes_left
 
 
 def _has_no_later_write(mvcc: MvccStorage, prefix: bytes, read_ts: int) -> bool:

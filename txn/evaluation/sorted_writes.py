@@ -1,53 +1,51 @@
-"""Selects the keys of a large one-phase commit that need the checks of rule C2 (rule C2b).
+"""Selects the keys of a large one-phase commit or prewrite that need the checks of rules C2 and C3 (rule C2b).
 
-Those checks look up each key. Most keys of a bulk load have no rows, and have not been read, so one scan of the span
-and a few set operations show that their checks would find nothing.
+Those checks look up each key. Most keys of a bulk statement have only old versions or none, and no other transaction
+has read them. One lookup of all keys and a few set operations show that their checks would find nothing.
 """
 
-from bisect import bisect_left
 from collections.abc import Sequence
 from operator import itemgetter
 from typing import Final
 
-from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, encoded_key_end, version_commit_ts
+from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import MvccStorage
+from argosy.ranges.state.observer import KeyWrite
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 
-SORTED_WRITES_MIN: Final = 32  # A smaller commit checks and writes each key by itself.
-# The scan gives up when it has met more foreign keys than this plus the written keys that it has passed. It therefore
-# never costs much more than the lookups that it replaces.
-FOREIGN_KEYS_SLACK: Final = 8
-
-Writes = Sequence[tuple[bytes, bytes | None]]
-_key_of: Final = itemgetter(0)
+SORTED_WRITES_MIN: Final = 32  # A smaller command checks and writes each key by itself.
 
 
-def writes_to_check(mvcc: MvccStorage, writes: Writes, ts: int) -> Writes:
-    """Return, in order, at least those of the sorted writes whose key has an intent, or a version at or above `ts`."""
-    keys: list[bytes] = list(map(_key_of, writes))
-    selected: list[tuple[bytes, bytes | None]] = []
-    position = foreign = 0
-    for prefix, suffix, _ in mvcc.scan_keys(encode_key(keys[0]), encoded_key_end(encode_key(keys[-1]))):
-        key = decode_key(prefix)
-        position = bisect_left(keys, key, position)
-        if keys[position] != key:
-            foreign += 1
-            if foreign > position + FOREIGN_KEYS_SLACK:
-                selected += writes[position:]
-                break
-        elif suffix[0] != VERSION_KIND or version_commit_ts(suffix) >= ts:
-            selected.append(writes[position])
-    return selected
+def keys_of(writes: Sequence[KeyWrite]) -> list[bytes]:
+    """Return the written keys."""
+    return list(map(itemgetter(0), writes))
 
 
-def keys_to_admit(mvcc: MvccStorage, leader_state: RangeLeaderState, writes: Writes, min_commit_ts: int) -> list[bytes]:
+def keys_to_check(mvcc: MvccStorage, keys: Sequence[bytes], ts: int) -> Sequence[bytes]:
+    """Return, in order, at least those keys that have an intent, a record, or a version at or above `ts`."""
+    return keys if len(keys) < SORTED_WRITES_MIN else mvcc.touched_after(keys, ts - 1)
+
+
+def keys_to_admit(
+    mvcc: MvccStorage, leader_state: RangeLeaderState, keys: list[bytes], min_commit_ts: int, start_ts: int
+) -> list[bytes]:
     """Return, in order, at least those written keys that can block the commit or push it above `min_commit_ts`.
 
     The first key is always among them. It stands for the low-water mark, which applies to all keys alike.
     """
-    if len(writes) < SORTED_WRITES_MIN:
-        return [key for key, _ in writes]
-    keys = leader_state.keys_in_use(set(map(_key_of, writes)), min_commit_ts)
-    keys.update(map(_key_of, writes_to_check(mvcc, writes, min_commit_ts)))
-    keys.add(writes[0][0])
-    return sorted(keys)
+    if len(keys) < SORTED_WRITES_MIN:
+        return keys
+    selected = leader_state.keys_in_use(keys, min_commit_ts, start_ts)
+    selected.update(keys_to_check(mvcc, keys, min_commit_ts))
+    selected.add(keys[0])
+    return sorted(selected)
+
+
+def put_intents_if_untouched(mvcc: MvccStorage, first: Intent, writes: Sequence[KeyWrite]) -> bool:
+    """Write an intent for each write and return True, if no key can fail a check. `first` is that of the first key."""
+    keys, values = keys_of(writes), [write[1] for write in writes]
+    if keys_to_check(mvcc, keys, min(first.start_ts, first.commit_ts)):
+        return False
+    mvcc.put_intent(first, values[0])
+    mvcc.put_intents(first.replace(write_keys=(), reads_in_write_set=False), keys[1:], values[1:])
+    return True

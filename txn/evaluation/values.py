@@ -1,29 +1,15 @@
-"""A forward scan that returns only values, for computations that need no keys (rules R3 and R4).
-
-Most rows of a large span are on disk, and are read in bulk. The general scan takes over where that is not possible: at
-an intent, at a key with very many rows, and among the keys that have rows in a memtable. It also takes over in a run of
-deleted keys, which it can skip.
-"""
+"""A forward scan that returns only values, for computations that need no keys (rules R3 and R4)."""
 
 from dataclasses import dataclass
-from operator import itemgetter
 from typing import Final
 
-from argosy.node.storage.state.format import CHECKSUM_BYTES
-from argosy.node.storage.state.reader import StateReader
-from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import INTENT_SUFFIX, decode_key, encode_key, version_suffix
+from argosy.ranges.base.keys import decode_key, encode_key
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.state.span_cache import UNCHANGED_KEYS_MIN
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation.read import scan_span
+from argosy.txn.evaluation.read import note_unchanged, scan_span
+from argosy.txn.evaluation.stored import scan_stored
 
-# A stored version is the length of its suffix, the tombstone flag, the transaction id, the value and the checksum.
-_VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
-_PREFIX: Final = slice(None, -_VERSION_SUFFIX_BYTES)
-_SUFFIX: Final = slice(-_VERSION_SUFFIX_BYTES, None)
-_VALUE: Final = slice(2 + TXN_ID_BYTES, -CHECKSUM_BYTES)
-_LIVE_VERSION: Final = bytes((_VERSION_SUFFIX_BYTES, 0))
-_TAIL_BYTES: Final = 16  # the end of a row's key: the last bytes of its prefix, and its suffix
 BULK_ROWS_MIN: Final = 64  # A shorter scan gains nothing from reading in bulk.
 
 
@@ -42,71 +28,33 @@ def scan_values(
 ) -> ValueScan:
     """Scan like `scan_span`, with positive limits. The scan may stop before it reaches them, but not before a key.
 
-    Without `extract`, the caller only counts the values, so the stored rows may stand in for them.
+    Without `extract`, the caller only counts the values, so anything may stand in for them. Such a scan reads no span
+    that an earlier one has counted, unless it was written since.
     """
-    view = machine.mvcc.view
-    if limit >= BULK_ROWS_MIN and isinstance(view, StateReader):
-        result = _scan_stored(view, encode_key(first), encode_key(last), read_ts, limit, bytes_max, extract)
-        if result is not None and (result.values or result.resume_key is None):
-            return result
-    page = scan_span(machine, first, last, read_ts, limit, bytes_max, False)
-    return ValueScan([value for _, value in page.rows], page.intent, page.resume_key, page.keys_scanned)
-
-
-def _scan_stored(
-    view: StateReader, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, extract: bool
-) -> ValueScan | None:
-    """Scan the rows on disk in bulk. Returns None if that would cover too few of them."""
-    keys, rows, resume_prefix = view.stored_rows(first, last, limit, bytes_max)
-    if resume_prefix is not None and len(keys) < limit // 2 and sum(map(len, rows)) <= bytes_max // 2:
-        return None
-    read_suffix = version_suffix(read_ts)
-    if keys and _are_all_visible(keys, rows, read_suffix):
-        values: list[bytes] | None = list(map(itemgetter(_VALUE), rows)) if extract else rows
+    if extract:
+        return _scan(machine, first, last, read_ts, limit, bytes_max, True)
+    mvcc, start, end = machine.mvcc, encode_key(first), encode_key(last)
+    counted, stop = mvcc.first_counted(start, end), last
+    if counted is not None:
+        stop = decode_key(counted.first if start < counted.first else min(counted.last, end))
+    if counted and counted.first == start and counted.last <= end and counted.ts <= read_ts and counted.values <= limit:
+        scan = ValueScan([b""] * counted.values, None, None, 1)
     else:
-        values = _visible_values(keys, rows, read_suffix)
-    if values is None:
-        return None
-    return ValueScan(values, None, None if resume_prefix is None else decode_key(resume_prefix), len(keys))
+        scan = _scan(machine, first, stop, read_ts, limit, bytes_max, False)
+        if scan.intent is None and scan.keys_scanned >= UNCHANGED_KEYS_MIN:
+            mvcc.note_count(start, encode_key(scan.resume_key or stop), read_ts, len(scan.values))
+    if scan.resume_key is None and stop < last:
+        scan.resume_key = stop
+    return scan
 
 
-def _visible_values(keys: list[bytes], rows: list[bytes], read_suffix: bytes) -> list[bytes] | None:
-    """Return the value of each key's newest version at or below the read timestamp, or None if there is an intent."""
-    values: list[bytes] = []
-    previous_prefix = b""
-    for key, stored in zip(keys, rows, strict=True):
-        if stored[0] == _VERSION_SUFFIX_BYTES:
-            prefix = key[_PREFIX]
-            if prefix != previous_prefix and key[_SUFFIX] >= read_suffix:
-                previous_prefix = prefix
-                if not stored[1]:
-                    values.append(stored[_VALUE])
-        elif stored[0] == len(INTENT_SUFFIX):
-            return None
-    return values
-
-
-def _are_all_visible(keys: list[bytes], rows: list[bytes], read_suffix: bytes) -> bool:
-    """Return True only if each row is the only one of its key, and a live version at or below the read timestamp.
-
-    That is the usual case. The test runs no Python code per row: it lays the ends of the keys side by side, and
-    examines one byte position of all of them at a time. It may return False although the rows qualify.
-    """
-    if not (min(rows).startswith(_LIVE_VERSION) and max(rows).startswith(_LIVE_VERSION)):
-        return False
-    tails = b"".join(map(itemgetter(slice(-_TAIL_BYTES, None)), keys))
-    if len(tails) != _TAIL_BYTES * len(keys):
-        return False
-    suffix_offset, differences = _TAIL_BYTES - _VERSION_SUFFIX_BYTES, 0
-    for offset in range(suffix_offset):
-        column = int.from_bytes(tails[offset::_TAIL_BYTES], "big")
-        differences |= column ^ (column >> 8)
-    if 0 in differences.to_bytes(len(keys), "big")[1:]:  # Two neighbours may have the same prefix.
-        return False
-    for offset, bound in enumerate(read_suffix, suffix_offset):
-        position = tails[offset::_TAIL_BYTES]
-        if position.translate(None, bytes(range(bound, 256))):  # A suffix may be lower, and its version newer.
-            return False
-        if bound not in position:
-            break
-    return True
+def _scan(
+    machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, extract: bool
+) -> ValueScan:
+    stored = scan_stored(machine.mvcc, first, last, read_ts, limit, bytes_max) if limit >= BULK_ROWS_MIN else None
+    if stored is None:
+        page = scan_span(machine, first, last, read_ts, limit, bytes_max, False)
+        return ValueScan([value for _, value in page.rows], page.intent, page.resume_key, page.keys_scanned)
+    if stored.is_unchanged:
+        note_unchanged(machine.mvcc, first, stored.resume_key or last, read_ts, stored.keys_scanned)
+    return ValueScan(stored.values() if extract else stored.rows, None, stored.resume_key, stored.keys_scanned)

@@ -24,7 +24,7 @@ from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.intents import locked_result
 from argosy.txn.evaluation.pauses import wait_for_pauses
-from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_to_admit, writes_to_check
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_admit, keys_to_check
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
@@ -108,7 +108,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         gate, arrived_at = leader_state.write_gate, request.arrived_at
         if gate is not None and (delay := gate.delay(self.writes, self.priority, arrived_at, LOCKED_WRITE_SECONDS)):
             return delay
-        for key in keys_to_admit(machine.mvcc, leader_state, self.writes, self.min_commit_ts):
+        keys = keys_of(self.writes)
+        for key in keys_to_admit(machine.mvcc, leader_state, keys, self.min_commit_ts, self.start_ts):
             row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 # This transaction holds no intents, so it can wait for any owner without risking a deadlock (rule C6).
@@ -120,8 +121,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         if txn_commit_ts > self.start_ts and not self._reads_within(machine.start, machine.end):
             return Answer(OnePhaseRejected())
         self._record_reads(machine, txn_commit_ts)
-        for key, _ in self.writes:
-            leader_state.register_write(key, txn_commit_ts)
+        leader_state.register_writes(keys, txn_commit_ts)
         return machine.propose(request, txn_commit_ts)
 
     def _reads_within(self, start: bytes, end: bytes) -> bool:
@@ -152,8 +152,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return ApplyResult(TxnAborted())
         if row is not None and row[:TXN_ID_BYTES] != txn_id:
             return locked_result(machine, decode_intent(first, row))
-        is_large = len(self.writes) >= SORTED_WRITES_MIN
-        for key, _ in writes_to_check(mvcc, self.writes, commit_ts) if is_large else self.writes[1:]:
+        for key in keys_to_check(mvcc, keys_of(self.writes[1:]), commit_ts):
             row, key_latest_ts = mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 return locked_result(machine, decode_intent(key, row))
@@ -163,7 +162,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return rejection
         if latest_ts >= commit_ts:
             return ApplyResult(TimestampPushed())
-        if is_large:
+        if len(self.writes) >= SORTED_WRITES_MIN:
             mvcc.put_versions(self.writes, commit_ts, txn_id)
         else:
             for key, value in self.writes:
@@ -185,7 +184,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
-        return [key for key, _ in self.writes if leader_state.release_write(key, commit_ts)]
+        return leader_state.release_writes(keys_of(self.writes), commit_ts)
 
 
 class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
@@ -211,7 +210,7 @@ class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
 
     def _can_commit_at(self, machine: RangeStateMachine, commit_ts: int) -> bool:
         mvcc, leader_state = machine.mvcc, machine.active_leader_state
-        for key in keys_to_admit(mvcc, leader_state, self.writes, commit_ts):
+        for key in keys_to_admit(mvcc, leader_state, keys_of(self.writes), commit_ts, self.start_ts):
             latest_ts = mvcc.intent_and_latest(encode_key(key))[1]
             if leader_state.choose_commit_ts(key, commit_ts, self.start_ts, latest_ts) != commit_ts:
                 return False
@@ -232,7 +231,7 @@ def refresh_read_set(
     At most `limit` keys of each span are visited.
     """
     mvcc, changed_key, keys_scanned = machine.mvcc, None, 0
-    for key in reads:
+    for key in keys_to_check(mvcc, reads, start_ts + 1):
         intent = mvcc.get_intent(key)
         if intent is not None and intent.txn_id != txn_id and intent.commit_ts <= read_ts:
             return RefreshResult(intent, changed_key)

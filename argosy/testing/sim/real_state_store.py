@@ -191,6 +191,13 @@ class RealStateStore(CheckedStateStore):
             )
         return actual
 
+    def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
+        """Return the head of each prefix's first row."""
+        actual, expected = self._real.first_heads(prefixes), super().first_heads(prefixes)
+        if actual != expected:
+            raise Violation(f"the state store of node {self._node} read the heads {actual}, expected {expected}")
+        return actual
+
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
         """Return the rows with start <= prefix < end. Prefixes descend if `reverse`, but suffixes always ascend."""
         return self._compare_iterators(self._real.scan(start, end, reverse), super().scan(start, end, reverse))

@@ -18,6 +18,7 @@ from argosy.node.base.codec import FastStruct, encode, typed_decoder
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_ROWS_MAX
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.protocol.events import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.state.digests import compute_digest
 from argosy.node.storage.state.format import encode_row
@@ -90,6 +91,10 @@ class MemoryStateStore:
         """Return the first row of one prefix, or None."""
         rows = self._rows.get(prefix)
         return None if rows is None else rows[0][1:]
+
+    def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
+        """Return the head of each prefix's first row."""
+        return [row_head(MemoryStateStore.first_row(self, each)) for each in prefixes]
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
         """Yield the rows with start <= prefix < end. Prefixes descend if `reverse`, but suffixes always ascend."""

@@ -26,16 +26,23 @@ class BulkWorkload(WatchWorkload):
             return
         group = self.rng.choice(self.keys[:GROUPS])
         keys = [group + b"+%02d" % slot for slot in range(SLOTS)]
-        # A gap makes the scan of rule C2b give up.
+        # After a gap, rule C2b seeks each key.
         chosen = keys[:1] + keys[-SORTED_WRITES_MIN:] if self.rng.random() < 0.4 else keys[: SORTED_WRITES_MIN + 4]
         rows = [(key, b"%d" % self.next_unique_id()) for key in chosen]
         key = self.rng.choice(chosen)
         operations = (
-            database.bulk_load(rows),
+            database.bulk_load(rows) if self.rng.random() < 0.5 else self._load_across_ranges(database, rows),
             self.run_txn_once(database, lambda transaction: self._write_across_ranges(transaction, key)),
             self._read(database, chosen),
         )
         yield Gather(tuple(self.run_operation(client, each) for each in operations))
+
+    def _load_across_ranges(self, database: KvDatabase, rows: list[tuple[bytes, bytes]]) -> Coro[None]:
+        def body(transaction: KvTransaction) -> Coro[None]:
+            yield from transaction.get_many([key for key, _ in rows])
+            transaction.write_many({**dict(rows), self.keys[-1]: self._random_value()})
+
+        yield from self.run_txn_once(database, body)
 
     def _write_across_ranges(self, transaction: KvTransaction, key: bytes) -> Coro[None]:
         yield from transaction.get(self.keys[-1])

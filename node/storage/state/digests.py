@@ -22,6 +22,7 @@ from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
     StateTrees,
+    check_rows,
     checksum_error,
     corruption_error,
     decode_row,
@@ -218,8 +219,8 @@ class DigestingRowWriter:
             if pairs and pairs[-1][0] >= segment.end:
                 pairs.pop()
             keys, rows = zip(*pairs, strict=True) if pairs else ((), ())
-            is_intact = set(map(crc32, rows, map(crc32, keys))) <= {CRC_RESIDUE} and all(map(lt, keys, keys[1:]))
-            if not is_intact:
+            check_rows(keys, rows, self._path)
+            if not all(map(lt, keys, keys[1:])):
                 raise corruption_error(self._path, f"the rows from key {segment.start!r} on are damaged")
             check_digest(segment, digest_of_columns(keys, rows), self._path)
             wanted = slice(bisect_left(keys, first), bisect_left(keys, last))

@@ -5,7 +5,7 @@ An iterator must be consumed within the step that created it, because the read t
 
 from bisect import bisect_left
 from collections.abc import Iterator
-from itertools import chain, compress, islice
+from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
@@ -14,6 +14,7 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.spans import Span, SpanSet
+from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.format import (
@@ -21,6 +22,7 @@ from argosy.node.storage.state.format import (
     CRC_RESIDUE,
     LMDB_READ_ERRORS,
     StateTrees,
+    check_rows,
     checksum_error,
     corruption_error,
     decode_row,
@@ -36,8 +38,13 @@ SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
-# Full keys, their stored rows (node/storage/state/format.py), and the prefix at which to resume, if any.
-StoredRows = tuple[list[bytes], list[bytes], bytes | None]
+# Prefixes are looked up by reading their whole span, in growing groups, while that has at most so many rows for each.
+DENSE_ROWS_PER_PREFIX: Final = 3
+DENSE_PREFIXES_INITIAL: Final = 16
+DENSE_BYTES_MAX: Final = 1 << 20
+# Full keys, their stored rows (node/storage/state/format.py), the prefix at which to resume if any, and whether a limit
+# has ended the read.
+StoredRows = tuple[list[bytes], list[bytes], bytes | None, bool]
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
@@ -68,6 +75,7 @@ class StateReader(MemtableStack):
         self._verifier: StateVerifier | None = None
         self._large_rows: set[bytes] = set()
         self._seek_cache: dict[bytes, bytes] = {}  # The key at which each checked seek of this transaction landed.
+        self._head_cache: dict[bytes, bytes] = {}  # The results of this transaction's seeks for `first_heads`.
         self.is_corrupt = False
 
     def _begin_read(self) -> Any:
@@ -84,6 +92,7 @@ class StateReader(MemtableStack):
             self._transaction = self._cursor = None
             self._large_rows.clear()
             self._seek_cache.clear()
+            self._head_cache.clear()
             self._verifier = None
 
     # -- integrity ------------------------------------------------------------------------------------------------
@@ -209,6 +218,54 @@ class StateReader(MemtableStack):
         self._last_lookup = (prefix, SUFFIX_END if row is None else row[0])
         return row
 
+    def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
+        """Return the head of each prefix's first row, or empty bytes if it has none. Sorted prefixes cost least."""
+        heads: list[bytes] = []
+        try:
+            size = DENSE_PREFIXES_INITIAL
+            while len(heads) < len(prefixes) and self._scan_heads(prefixes[len(heads) : len(heads) + size], heads):
+                size *= 8
+            self._seek_heads(prefixes[len(heads) :], heads)
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+        for memtable in self._memtables:
+            if not memtable.suffixes.keys().isdisjoint(prefixes):
+                for position, prefix in enumerate(prefixes):
+                    if prefix in memtable.suffixes:
+                        heads[position] = self._buffered_head(prefix, heads[position])
+        return heads
+
+    def _buffered_head(self, prefix: bytes, below: bytes) -> bytes:
+        """Return the head of a prefix that a memtable has. `below` is its head on disk, or already the result."""
+        only = self.only_row(prefix)
+        if only is not None and (not below or only[1] <= below[:-1]):
+            return row_head((only[1], only[2]))
+        return row_head(self.first_row(prefix))
+
+    def _scan_heads(self, prefixes: list[bytes], heads: list[bytes]) -> bool:
+        """Append the heads on disk and return True, unless there are many other rows between the prefixes."""
+        limit = DENSE_ROWS_PER_PREFIX * len(prefixes)
+        keys, rows, is_full = self._read_chunks(min(prefixes), max(prefixes) + SUFFIX_END, limit, DENSE_BYTES_MAX)
+        if is_full:
+            return False
+        found: dict[bytes, bytes] = {}
+        for key, stored in zip(reversed(keys), reversed(rows), strict=True):
+            size = len(key) - stored[0]
+            found[key[:size]] = key[size:] + (stored[1:2] if len(stored) > 1 + CHECKSUM_BYTES else b"\0")
+        heads += map(found.get, prefixes, repeat(b""))
+        return True
+
+    def _seek_heads(self, prefixes: list[bytes], heads: list[bytes]) -> None:
+        """Append the heads on disk. A leader looks up the keys of a write twice, so the results are cached."""
+        cache = self._head_cache
+        if len(cache) > SEEK_CACHE_MAX:
+            cache.clear()
+        for prefix in prefixes:
+            head = cache.get(prefix)
+            if head is None:
+                head = cache[prefix] = row_head(self._first_disk_row(prefix, b""))
+            heads.append(head)
+
     def _active_rows_first(self, prefix: bytes, start: bytes, bound: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yield a prefix's rows from `start` on, given that only the active memtable has suffixes before `bound`."""
         for suffix, value in self._active.prefix_rows(prefix, start):
@@ -264,16 +321,21 @@ class StateReader(MemtableStack):
         """
         bound = next(self.prefixes(first, last), last)
         try:
-            keys, rows = self._read_chunks(first, bound, limit, bytes_max) if first < bound else ([], [])
+            keys, rows, is_full = (
+                self._read_chunks(first, bound, limit, bytes_max) if first < bound else ([], [], False)
+            )
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
-        if keys and keys[-1] < bound and (len(keys) > limit or sum(map(len, rows)) > bytes_max):
+        if is_full:
             bound = keys[-1][: len(keys[-1]) - rows[-1][0]]  # The last prefix may have further rows.
-        count = bisect_left(keys, bound)
-        return keys[:count], rows[:count], bound if bound < last else None
+            count = bisect_left(keys, bound)
+            del keys[count:], rows[count:]
+        return keys, rows, bound if bound < last else None, is_full
 
-    def _read_chunks(self, first: bytes, last: bytes, limit: int, bytes_max: int) -> tuple[list[bytes], list[bytes]]:
-        """Read and check rows from `first` on, until they exceed a limit, reach `last`, or the disk has no more."""
+    def _read_chunks(
+        self, first: bytes, last: bytes, limit: int, bytes_max: int
+    ) -> tuple[list[bytes], list[bytes], bool]:
+        """Return the checked keys and rows of [first, last), and whether they end early because they exceed a limit."""
         if self._transaction is None:
             self._begin_read()
         cursor = self._transaction.cursor()
@@ -290,11 +352,11 @@ class StateReader(MemtableStack):
                 reached = min(keys[-1], last)
                 break
             chunk_rows = min(chunk_rows * 4, CHUNK_ROWS_MAX)
-        checksums = list(map(crc32, rows, map(crc32, keys)))
-        if checksums.count(CRC_RESIDUE) != len(keys):
-            raise checksum_error(self._path, next(compress(keys, map(CRC_RESIDUE.__ne__, checksums))))
+        check_rows(keys, rows, self._path)
         self._ensure_verified(first, reached)
-        return keys, rows
+        count = bisect_left(keys, last)
+        del keys[count:], rows[count:]
+        return keys, rows, reached < last
 
     def _merge_forward(
         self, disk: Iterator[tuple[bytes, bytes, bytes]], prefixes: Iterator[bytes]

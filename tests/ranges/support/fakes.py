@@ -4,6 +4,7 @@ from bisect import bisect_left, insort
 from collections.abc import Iterator
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.state_machine import row_head
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 
@@ -34,6 +35,9 @@ class FakeView:
 
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
         return next(self.rows(prefix), None)
+
+    def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
+        return [row_head(self.first_row(each)) for each in prefixes]
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
         prefixes = [prefix for prefix in sorted(self.suffixes) if start <= prefix < end]

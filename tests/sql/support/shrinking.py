@@ -19,7 +19,7 @@ ROW_BYTES = 200  # about what a row of a test table is estimated to take
 # The constants that count rows or keys, by the module that defines them.
 COUNTS = {
     "sql.base.limits": """BATCH_ROWS SORT_RUN_ROWS LOOKUP_KEYS LOOKUP_SPANS LOOKUP_ROWS LOOKUP_CACHE_SIZE FEW_LOOKUPS
-        KEYS_MAX SPANS_MAX WORK_PER_STEP""",
+        KEYS_MAX SPANS_MAX WORK_PER_STEP COLUMN_ROWS_MIN""",
     "sql.executor.aggregation": "LONG_COLLECTION",
     "sql.executor.bulk_insert": "LOAD_BATCH_ROWS",
     "sql.executor.pushed.operators": "FEW_GROUPS",
@@ -32,6 +32,7 @@ COUNTS = {
     "sql.statements.table": "PURGE_BATCH_ROWS",
     "ranges.base.config": "SCAN_ROWS_MAX",
     "ranges.state.span_cache": "RUN_KEYS_MIN UNCHANGED_KEYS_MIN",
+    "txn.evaluation.read": "HEAD_ROWS",
     "txn.evaluation.values": "BULK_ROWS_MIN",
 }
 # The constants that need a little more to make progress.

@@ -9,7 +9,7 @@ from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state import span_cache
 from argosy.ranges.state.mvcc import MvccStorage
-from argosy.txn.evaluation import read
+from argosy.txn.evaluation import read, values
 from argosy.txn.evaluation.values import scan_values
 from argosy.txn.requests.read import ScanRequest
 from tests.ranges.support.fakes import standalone_range
@@ -60,6 +60,42 @@ def test_scans_and_refreshes_agree_with_those_that_skip_nothing(monkeypatch, see
         assert (actual.rows, actual.intent, refreshes[0]) == (expected.rows, expected.intent, refreshes[1])
         skipped += actual.keys_scanned < expected.keys_scanned
     assert skipped > 100
+
+
+def count(machine, first, last, read_ts, limit):
+    """Return the number of values or the intent in the way, and the number of keys that were visited."""
+    total = visited = 0
+    while first is not None:
+        page = scan_values(machine, first, last, read_ts, limit, 1 << 20, False)
+        assert len(page.values) <= limit
+        first, total, visited = page.resume_key, total + len(page.values), visited + page.keys_scanned
+        if page.intent is not None:
+            return page.intent, visited
+    return total, visited
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_counts_agree_with_scans_that_skip_nothing(monkeypatch, seed):
+    for module in (read, values):
+        monkeypatch.setattr(module, "UNCHANGED_KEYS_MIN", 2)
+    rng, machine, plain = Random(seed), standalone_range(FIRST, LAST), standalone_range(FIRST, LAST)
+    plain.mvcc.view = machine.mvcc.view
+    for ts in range(1, 400):
+        write_at_random(rng, machine.mvcc, ts)
+        first, last = rng.choice(((FIRST, LAST), sorted(map(key, rng.sample(range(41), 2)))))
+        read_ts = max(1, ts - rng.choice((0, 0, 3, 50)))
+        plain.mvcc.forget_spans()
+        expected = scan(plain, read_ts, first=first, last=last)
+        assert count(machine, first, last, read_ts, rng.choice((2, 3)))[0] == (expected.intent or len(expected.rows))
+
+
+def test_count_visits_only_the_pages_that_were_written_since_the_last_one():
+    machine, page = standalone_range(FIRST, LAST), read.UNCHANGED_KEYS_MIN
+    machine.mvcc.put_versions([(key(number), b"v") for number in range(3 * page)], 1, TXN)
+    assert count(machine, FIRST, LAST, 2, page)[1] >= 3 * page
+    assert count(machine, FIRST, LAST, 3, page) == (3 * page, 3)
+    machine.mvcc.put_versions([(key(page + 7), None)], 4, TXN)
+    assert count(machine, FIRST, LAST, 5, page) == (3 * page - 1, page + 2)
 
 
 @pytest.mark.parametrize("reverse", [False, True])

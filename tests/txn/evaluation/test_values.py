@@ -2,11 +2,13 @@
 
 import argosy
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.txn.evaluation import read as read_module
+from argosy.txn.evaluation import stored
 from argosy.txn.evaluation import values as values_module
 from argosy.txn.evaluation.read import scan_span
 from argosy.txn.requests.read import ScanRequest
 
-KEYS = [b"key-%04d" % number for number in range(600)]
+KEYS = [b"key\0%04d" % number for number in range(600)]
 FIRST, LAST = USER_SPACE + b"key", USER_SPACE + b"kez"
 
 
@@ -20,7 +22,7 @@ def write_and_scan(database, changes):
 
 
 def test_bulk_scan_returns_the_values_of_a_scan(tmp_path, monkeypatch):
-    scans, outcomes, read, are_all_visible = [], [], ScanRequest.read, values_module._are_all_visible
+    scans, outcomes, read, are_all_visible = [], [], ScanRequest.read, stored._are_all_visible
 
     def recording_read(query, machine, request, now):
         if query.start == FIRST:
@@ -32,7 +34,8 @@ def test_bulk_scan_returns_the_values_of_a_scan(tmp_path, monkeypatch):
         return outcomes[-1]
 
     monkeypatch.setattr(ScanRequest, "read", recording_read)
-    monkeypatch.setattr(values_module, "_are_all_visible", recording_test)
+    monkeypatch.setattr(stored, "_are_all_visible", recording_test)
+    monkeypatch.setattr(read_module, "HEAD_ROWS", 4)
     with argosy.open(tmp_path / "node") as database:
         write_and_scan(database, {key: key for key in KEYS[:500]})
         write_and_scan(database, dict.fromkeys(KEYS[100:200:7], b"again"))
@@ -47,5 +50,12 @@ def test_bulk_scan_returns_the_values_of_a_scan(tmp_path, monkeypatch):
                     scan = values_module.scan_values(machine, position, LAST, read_ts, limit, bytes_max, True)
                     assert len(scan.values) <= limit
                     position, values = scan.resume_key, values + scan.values
-                assert values == [value for _, value in scan_span(machine, FIRST, LAST, read_ts, 0, 0, False).rows]
+                expected = scan_span(machine, FIRST, LAST, read_ts, 0, 0, True).rows[::-1]
+                assert values == [value for _, value in expected]
+                position, rows = FIRST, []
+                while position is not None:
+                    page = scan_span(machine, position, LAST, read_ts, limit, bytes_max, False)
+                    assert len(page.rows) <= limit and sum(len(b"".join(each)) for each in page.rows[:-1]) < bytes_max
+                    position, rows = page.resume_key, rows + page.rows
+                assert rows == expected
     assert set(outcomes) == {True, False}

@@ -8,8 +8,9 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-from argosy.txn.evaluation.sorted_writes import FOREIGN_KEYS_SLACK, keys_to_admit, writes_to_check
-from tests.ranges.support.fakes import FakeView
+from argosy.txn.evaluation import intents
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_to_admit, keys_to_check
+from tests.ranges.support.fakes import FakeView, standalone_range
 
 TXN_ID, TS = bytes(16), 10
 KEYS = [b"\x10k\x00%03d" % number for number in range(200)]
@@ -26,24 +27,47 @@ def test_skipped_keys_cannot_block_or_push(seed):
         leader_state.record_read(rng.choice(KEYS), TS)
         leader_state.record_span_read(key, key + b"\xff", rng.choice((TS - 1, TS)))
         leader_state.register_write(rng.choice(KEYS), TS)
-    writes = [(key, b"new") for key in sorted(rng.sample(KEYS, rng.choice((40, 150))))]
-    checked, admitted = dict(writes_to_check(mvcc, writes, TS)), keys_to_admit(mvcc, leader_state, writes, TS)
-    assert admitted[0] == writes[0][0]
-    for key, _ in writes:
+    keys = sorted(rng.sample(KEYS, rng.choice((40, 150))))
+    checked, admitted = keys_to_check(mvcc, keys, TS), keys_to_admit(mvcc, leader_state, keys, TS, 1)
+    assert admitted[0] == keys[0]
+    for key in keys:
         intent, latest_ts = mvcc.intent_and_latest(encode_key(key))
         assert key in checked or (intent is None and latest_ts < TS)
         assert key in admitted or (intent is None and leader_state.choose_commit_ts(key, TS, 1, latest_ts) == TS)
 
 
-def test_work_is_bounded_by_the_writes():
-    view = FakeView()
-    mvcc, writes = MvccStorage(view), [(key, b"v") for key in KEYS]
-    assert not writes_to_check(mvcc, writes, TS)
-    mvcc.put_versions(writes, 1, TXN_ID)
-    assert not writes_to_check(mvcc, writes, TS)
-    view.rows_scanned = 0
-    assert writes_to_check(mvcc, [writes[0], writes[-1]], TS) == [writes[-1]]
-    assert view.rows_scanned < 2 * FOREIGN_KEYS_SLACK
+def test_old_versions_and_the_transactions_own_reads_select_no_key():
+    mvcc, leader_state = MvccStorage(FakeView()), RangeLeaderState()
+    mvcc.put_versions([(key, b"v") for key in KEYS], TS - 1, TXN_ID)
+    leader_state.record_span_read(KEYS[0], KEYS[-1], TS)
+    leader_state.record_read(KEYS[-1], TS)
+    assert keys_to_admit(mvcc, leader_state, KEYS, TS, TS) == KEYS[:1]
+    assert keys_to_admit(mvcc, leader_state, KEYS, TS, TS - 1) == KEYS
+
+
+@pytest.mark.parametrize("has_primary", [False, True])
+@pytest.mark.parametrize("obstacle", ["", "version", "intent", "rollback", "repeat"])
+def test_large_prewrite_and_its_resolution_equal_those_of_single_keys(monkeypatch, has_primary, obstacle):
+    writes = tuple((key, (b"v", None, b"")[number % 3], True) for number, key in enumerate(KEYS))
+    primary, write_keys = (KEYS[0], tuple(KEYS)) if has_primary else (b"\x10a", ())
+    prewrite, outcomes = (TXN_ID, TS, TS, TS, writes, primary, write_keys, True), []
+    for threshold in (SORTED_WRITES_MIN, 1_000):
+        monkeypatch.setattr(intents, "SORTED_WRITES_MIN", threshold)
+        machine = standalone_range(b"\x10", b"\x11")
+        mvcc = machine.mvcc
+        mvcc.put_version(encode_key(KEYS[9]), TS + 1 if obstacle == "version" else TS - 1, b"o" * 16, b"old")
+        if obstacle == "intent":
+            mvcc.put_intent(Intent(KEYS[7], b"o" * 16, 1, 1, 1, KEYS[7], (), False), b"v")
+        if obstacle == "rollback":
+            mvcc.put_rollback_record(KEYS[7], TXN_ID, TS)
+        if obstacle == "repeat":
+            intents.apply_prewrite(machine, prewrite, [TS + 3] * len(KEYS))
+        outcomes.append([intents.apply_prewrite(machine, prewrite, [TS + 2] * len(KEYS)).reply, dict(mvcc.view.values)])
+        mvcc.resolve_intent(KEYS[3], TXN_ID, TS + 5)
+        intents.resolve_intents(machine, KEYS, TXN_ID * len(KEYS), [TS + 5] * len(KEYS))
+        outcomes[-1] += [mvcc.view.values, mvcc.size]
+    assert outcomes[0] == outcomes[1]
+    assert isinstance(outcomes[0][0], tuple) == (obstacle in ("", "repeat"))
 
 
 def test_versions_written_together_equal_those_written_one_by_one():

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from argosy.node.protocol.events import StateFlushed
+from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.state import memtable, reader
 from argosy.node.storage.state import store as state_module
 from argosy.node.storage.state.store import StateStore
@@ -147,6 +148,8 @@ class StateStoreMachine(RuleBasedStateMachine):
         assert self.state.first_row(prefix) == min(
             ((suffix, rows[prefix, suffix]) for each, suffix in rows if each == prefix), default=None
         )
+        for prefixes in (GROUPS[group], [prefix], sorted(GROUPS[group] * 5)):
+            assert self.state.first_heads(list(prefixes)) == [row_head(self.state.first_row(each)) for each in prefixes]
         assert self.state.get(prefix, start) == rows.get((prefix, start))
 
 

@@ -1,0 +1,110 @@
+"""A forward scan that reads the rows on disk in bulk, with no Python code for most of them (rules R3 and R4).
+
+The general scan takes over where that is not possible: at an intent, at a key with very many rows, and among the keys
+that have rows in a memtable. It also takes over in a run of deleted keys, which it can skip.
+"""
+
+from dataclasses import dataclass
+from operator import itemgetter
+from typing import Final
+
+from argosy.node.storage.state.format import CHECKSUM_BYTES
+from argosy.node.storage.state.reader import StateReader
+from argosy.ranges.base.config import TXN_ID_BYTES
+from argosy.ranges.base.keys import ESCAPED_ZERO, INTENT_SUFFIX, KEY_TERMINATOR, decode_key, encode_key, version_suffix
+from argosy.ranges.state.mvcc import MvccStorage
+
+# A stored version is the length of its suffix, the tombstone flag, the transaction id, the value and the checksum.
+_VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
+_PREFIX: Final = slice(None, -_VERSION_SUFFIX_BYTES)
+_SUFFIX: Final = slice(-_VERSION_SUFFIX_BYTES, None)
+_KEY: Final = slice(None, -_VERSION_SUFFIX_BYTES - len(KEY_TERMINATOR))
+_VALUE: Final = slice(2 + TXN_ID_BYTES, -CHECKSUM_BYTES)
+_LIVE_VERSION: Final = bytes((_VERSION_SUFFIX_BYTES, 0))
+_TAIL_BYTES: Final = 16  # the end of a row's key: the last bytes of its prefix, and its suffix
+
+
+@dataclass(slots=True)
+class StoredScan:
+    """The visible versions that a scan found, in their stored form, and the key at which to resume.
+
+    `is_unchanged` means that the covered keys have no later version.
+    """
+
+    full_keys: list[bytes]
+    rows: list[bytes]
+    resume_key: bytes | None
+    keys_scanned: int
+    is_unchanged: bool = True
+
+    def keys(self) -> list[bytes]:
+        """Return the range keys."""
+        return [each[_KEY].replace(ESCAPED_ZERO, b"\x00") for each in self.full_keys]
+
+    def values(self) -> list[bytes]:
+        """Return the values."""
+        return list(map(itemgetter(_VALUE), self.rows))
+
+
+def scan_stored(
+    mvcc: MvccStorage, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int
+) -> StoredScan | None:
+    """Scan about `limit` rows or `bytes_max` bytes on disk. Returns None if that would cover too few values."""
+    view = mvcc.view
+    if not isinstance(view, StateReader):
+        return None
+    keys, rows, resume_prefix, is_full = view.stored_rows(encode_key(first), encode_key(last), limit, bytes_max)
+    if resume_prefix is not None and not is_full and len(keys) < limit // 2:
+        return None
+    scan = StoredScan(keys, rows, None if resume_prefix is None else decode_key(resume_prefix), len(keys))
+    read_suffix = version_suffix(read_ts)
+    if not (keys and _are_all_visible(keys, rows, read_suffix)) and not _keep_visible(scan, read_suffix):
+        return None
+    return scan if scan.rows or scan.resume_key is None else None
+
+
+def _keep_visible(scan: StoredScan, read_suffix: bytes) -> bool:
+    """Keep each key's newest version at or below the read timestamp, if it is live. Returns False at an intent."""
+    keys: list[bytes] = []
+    rows: list[bytes] = []
+    previous_prefix = b""
+    for key, stored in zip(scan.full_keys, scan.rows, strict=True):
+        if stored[0] == _VERSION_SUFFIX_BYTES:
+            prefix = key[_PREFIX]
+            if key[_SUFFIX] < read_suffix:
+                scan.is_unchanged = False
+            elif prefix != previous_prefix:
+                previous_prefix = prefix
+                if not stored[1]:
+                    keys.append(key)
+                    rows.append(stored)
+        elif stored[0] == len(INTENT_SUFFIX):
+            return False
+    scan.full_keys, scan.rows = keys, rows
+    return True
+
+
+def _are_all_visible(keys: list[bytes], rows: list[bytes], read_suffix: bytes) -> bool:
+    """Return True only if each row is the only one of its key, and a live version at or below the read timestamp.
+
+    That is the usual case. The test runs no Python code per row: it lays the ends of the keys side by side, and
+    examines one byte position of all of them at a time. It may return False although the rows qualify.
+    """
+    if not (min(rows).startswith(_LIVE_VERSION) and max(rows).startswith(_LIVE_VERSION)):
+        return False
+    tails = b"".join(map(itemgetter(slice(-_TAIL_BYTES, None)), keys))
+    if len(tails) != _TAIL_BYTES * len(keys):
+        return False
+    suffix_offset, differences = _TAIL_BYTES - _VERSION_SUFFIX_BYTES, 0
+    for offset in range(suffix_offset):
+        column = int.from_bytes(tails[offset::_TAIL_BYTES], "big")
+        differences |= column ^ (column >> 8)
+    if 0 in differences.to_bytes(len(keys), "big")[1:]:  # Two neighbours may have the same prefix.
+        return False
+    for offset, bound in enumerate(read_suffix, suffix_offset):
+        position = tails[offset::_TAIL_BYTES]
+        if position.translate(None, bytes(range(bound, 256))):  # A suffix may be lower, and its version newer.
+            return False
+        if bound not in position:
+            break
+    return True

@@ -198,6 +198,11 @@ class MvccStorage:
             return []
         return [key for key, head in zip(keys, heads, strict=True) if head and (head < bound or ts < 0)]
 
+    def settled_presence(self, keys: Sequence[bytes], ts: int) -> list[bool | None]:
+        """Return for each key whether it has a value, or None if it is one of those of `touched_after`."""
+        heads, bound = self.view.first_heads(encode_keys(keys)), version_suffix(ts)
+        return [(None if head < bound else not head[-1]) if head else False for head in heads]
+
     def writers_since(self, prefix: bytes, min_ts: int) -> dict[bytes, int]:
         """Map the id of each transaction that wrote the key at or above `min_ts` to its commit timestamp."""
         writers: dict[bytes, int] = {}

@@ -19,6 +19,7 @@ from argosy.ranges.base.keys import decode_key, encode_key, encoded_key_end, is_
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
+SPLIT_BULK_BYTES_MIN = 64 << 10  # A range whose candidates are closer together is scanned row by row.
 SIDE_SAMPLES_MIN = 32  # one side of a split key is divided further only if it has this many samples
 
 
@@ -48,6 +49,8 @@ class SplitKeyFinder:
         if self._split_key is not None:
             return True, self._split_key
         stride, candidates = size // SPLIT_CANDIDATES, self._candidates
+        if self._step_in_bulk(stride):
+            return False, None
         last_prefix, _ = self._cursor
         for visits, (prefix, suffix, row) in enumerate(self._remaining_rows()):
             if prefix != last_prefix and self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
@@ -58,6 +61,25 @@ class SplitKeyFinder:
                 return False, None
             self._bytes += len(prefix) + len(suffix) + len(row)
         return True, self._finish()
+
+    def _step_in_bulk(self, stride: int) -> bool:
+        """Pass over about `stride` bytes at most and return True, if a full step of rows is only on disk."""
+        # These modules load LMDB, which a client does not need.
+        from argosy.node.storage.state.format import CHECKSUM_BYTES
+        from argosy.node.storage.state.reader import StateReader
+
+        view, (prefix, suffix), candidates = self._view, self._cursor, self._candidates
+        if not isinstance(view, StateReader) or stride < SPLIT_BULK_BYTES_MIN:
+            return False
+        keys, rows, resume, is_full = view.stored_rows(prefix, encode_key(self._end), SPLIT_SCAN_ROWS_MAX, stride)
+        skipped, overhead = bisect_left(keys, prefix + suffix), 1 + CHECKSUM_BYTES
+        if not is_full or resume is None or skipped == len(keys):
+            return False
+        self._bytes += sum(map(len, keys[skipped:])) + sum(map(len, rows[skipped:])) - overhead * (len(keys) - skipped)
+        self._cursor = resume, b""
+        if self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
+            candidates.append((self._bytes, resume))
+        return True
 
     def _remaining_rows(self) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Yield the rows from the position at which the last step stopped."""

@@ -233,6 +233,11 @@ class LockTable:
                 return owner
         return None
 
+    def has_other_owner(self, first: bytes, last: bytes, priority: int) -> bool:
+        """Return whether an owner with another priority may hold a lock on a key from `first` to `last`."""
+        owners = self.owners.values()
+        return any(each.priority != priority and first <= each.highest and each.lowest <= last for each in owners)
+
     def end_turns(self, keys: Sequence[bytes], priority: int, now: float) -> None:
         """End a transaction's turns on the keys that it has just written (rule Q3)."""
         for key in keys:

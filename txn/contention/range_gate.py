@@ -14,6 +14,7 @@ from argosy.txn.protocol.replies import locked_by_lock
 
 BRIEF_DELAY_SECONDS: Final = 0.25  # of a commit, by a protected turn or by a lock that is not firm
 FIRM: Final = inf
+FEW_WRITES: Final = 16  # A command with more writes, which are sorted, first looks for owners of locks among them.
 
 
 class RangeGate(WriteGate):
@@ -47,6 +48,9 @@ class RangeGate(WriteGate):
         if self.taken_over is not None and not self.taken_over.is_set and self._now() < self._held_back_until:
             return Wait(("locks", self._range_version), _wait_for(self.taken_over), self._held_back_until - self._now())
         if not self._table.queues:
+            return None
+        is_large = len(writes) > len(self._table.owners) + FEW_WRITES
+        if is_large and not self._table.has_other_owner(writes[0][0], writes[-1][0], priority):
             return None
         waited = self._now() - arrived_at
         for write in writes:

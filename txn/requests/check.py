@@ -11,6 +11,7 @@ from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
 from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION
 from argosy.txn.protocol.replies import CHANGED, PRESENT, BelowSafePoint, KeysChecked
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, require
@@ -66,10 +67,16 @@ class CheckKeys(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.CHECK_KE
         if min(self.since_ts) < machine.safe_point:
             return Answer(BelowSafePoint(machine.safe_point))
         request.keys_scanned = len(self.keys)
-        for key, since_ts in zip(self.keys, self.since_ts, strict=True):
+        settled: list[bool | None] = [None] * len(self.keys)
+        if len(self.keys) >= SORTED_WRITES_MIN:
+            settled = machine.mvcc.settled_presence(self.keys, min(read_ts, *self.since_ts))
+        for key, since_ts, is_present in zip(self.keys, self.since_ts, settled, strict=True):
             if leader_state.is_blocked(key, read_ts):
                 return machine.wait_for_write(key)
             leader_state.record_read(key, read_ts)
+            if is_present is not None:
+                states.append(PRESENT if is_present else 0)
+                continue
             row, value = machine.mvcc.get(encode_key(key), read_ts)
             if row is not None:
                 return machine.wait_for_intent(decode_intent(key, row))

@@ -198,13 +198,16 @@ class DigestingRowWriter:
 
     def _write_run(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
         """Store rows in one segment, and replace it by half-full ones. Its old rows are verified first."""
-        old_rows = dict(self._segment_rows(segment))
-        check_digest(segment, compute_digest(old_rows.items(), self._path), self._path)
+        old_rows = dict(zip(*self._verified_segment(segment), strict=True))
         self._rows.putmulti(zip(keys, rows, strict=True))
         if old_rows:
             old_rows.update(zip(keys, rows, strict=True))
             keys = sorted(old_rows)
             rows = list(map(old_rows.__getitem__, keys))
+        self._divide(segment, keys, rows)
+
+    def _divide(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
+        """Replace a segment by half-full ones. It has these rows, whose checksums are known to be right."""
         for run in _half_full_runs(keys, rows):
             start = keys[run.start] if run.start else segment.start
             self._digests.put(*encode_digest(start, digest_of_columns(keys[run], rows[run])))
@@ -213,16 +216,7 @@ class DigestingRowWriter:
         """Yield the keys and the stored values with `first <= key < last`, one verified segment at a time."""
         while first < last:
             segment = self._find_segment(first)
-            # One more row shows that the segment ends there. The limit holds even if damaged pages form a cycle.
-            found = self._rows.set_range(segment.start)
-            pairs = list(islice(self._rows.iternext(), segment.digest.rows + 1)) if found else []
-            if pairs and pairs[-1][0] >= segment.end:
-                pairs.pop()
-            keys, rows = zip(*pairs, strict=True) if pairs else ((), ())
-            check_rows(keys, rows, self._path)
-            if not all(map(lt, keys, keys[1:])):
-                raise corruption_error(self._path, f"the rows from key {segment.start!r} on are damaged")
-            check_digest(segment, digest_of_columns(keys, rows), self._path)
+            keys, rows = self._verified_segment(segment)
             wanted = slice(bisect_left(keys, first), bisect_left(keys, last))
             yield keys[wanted], rows[wanted]
             first = segment.end
@@ -244,8 +238,7 @@ class DigestingRowWriter:
             if first == segment.start and segment.end <= last:
                 total = total.plus(segment.digest)
             else:
-                rows = list(self._segment_rows(segment))
-                check_digest(segment, compute_digest(rows, self._path), self._path)
+                rows = zip(*self._verified_segment(segment), strict=True)
                 total = total.plus(compute_digest([row for row in rows if first <= row[0] < last], self._path))
             first = segment.end
         return total
@@ -265,24 +258,27 @@ class DigestingRowWriter:
             raise corruption_error(self._path, f"the digests near the key {key!r} are out of order")
         return DigestSegment(start, end, digest)
 
-    def _segment_rows(self, segment: DigestSegment) -> Iterator[tuple[bytes, bytes]]:
-        if self._rows.set_range(segment.start):
-            for row in self._rows.iternext():
-                if row[0] >= segment.end:
-                    return
-                yield row
+    def _verified_segment(self, segment: DigestSegment) -> tuple[Sequence[bytes], Sequence[bytes]]:
+        """Return the keys and the stored values of a segment, after checking them against its digest."""
+        # One more row shows that the segment ends there. The limit holds even if damaged pages form a cycle.
+        found = self._rows.set_range(segment.start)
+        pairs = list(islice(self._rows.iternext(), segment.digest.rows + 1)) if found else []
+        if pairs and pairs[-1][0] >= segment.end:
+            pairs.pop()
+        keys, rows = zip(*pairs, strict=True) if pairs else ((), ())
+        check_rows(keys, rows, self._path)
+        if not all(map(lt, keys, keys[1:])):
+            raise corruption_error(self._path, f"the rows from key {segment.start!r} on are damaged")
+        check_digest(segment, digest_of_columns(keys, rows), self._path)
+        return keys, rows
 
     def _update(self, segment: DigestSegment, digest: Digest) -> None:
         """Store a segment's new digest, splitting a segment that grew too large and merging one that became small."""
         if min(digest) < 0:
             raise corruption_error(self._path, f"there are rows from key {segment.start!r} on that were never written")
         if digest.rows > SEGMENT_ROWS_MAX or (digest.size > SEGMENT_BYTES_MAX and digest.rows > 1):
-            parts = list(split_into_segments(segment.start, self._segment_rows(segment), self._path))
-            actual = EMPTY_DIGEST
-            for start, part in parts:
-                actual = actual.plus(part)
-                self._digests.put(*encode_digest(start, part))
-            check_digest(DigestSegment(segment.start, segment.end, digest), actual, self._path)
+            grown = DigestSegment(segment.start, segment.end, digest)
+            self._divide(grown, *self._verified_segment(grown))
         elif not (digest.rows < segment.digest.rows and segment.start and self._merge_left(segment.start, digest)):
             self._digests.put(*encode_digest(segment.start, digest))
 

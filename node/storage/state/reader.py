@@ -5,7 +5,7 @@ An iterator must be consumed within the step that created it, because the read t
 
 from bisect import bisect_left
 from collections.abc import Iterator
-from itertools import chain, islice, repeat
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
@@ -35,6 +35,7 @@ REVERSE_STEP_ROWS_MAX = 8  # A reverse scan steps over this many rows of one key
 LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
 LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
+HEAD_CACHE_MAX: Final = 65_536
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
@@ -75,7 +76,7 @@ class StateReader(MemtableStack):
         self._verifier: StateVerifier | None = None
         self._large_rows: set[bytes] = set()
         self._seek_cache: dict[bytes, bytes] = {}  # The key at which each checked seek of this transaction landed.
-        self._head_cache: dict[bytes, bytes] = {}  # The results of this transaction's seeks for `first_heads`.
+        self._head_cache: dict[bytes, bytes] = {}  # The results of `_disk_heads` in this transaction.
         self.is_corrupt = False
 
     def _begin_read(self) -> Any:
@@ -220,14 +221,7 @@ class StateReader(MemtableStack):
 
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         """Return the head of each prefix's first row, or empty bytes if it has none. Sorted prefixes cost least."""
-        heads: list[bytes] = []
-        try:
-            size = DENSE_PREFIXES_INITIAL
-            while len(heads) < len(prefixes) and self._scan_heads(prefixes[len(heads) : len(heads) + size], heads):
-                size *= 8
-            self._seek_heads(prefixes[len(heads) :], heads)
-        except CORRUPTION_ERRORS as error:
-            raise self._on_corruption(error) from None
+        heads = self._disk_heads(prefixes)
         for memtable in self._memtables:
             if not memtable.suffixes.keys().isdisjoint(prefixes):
                 for position, prefix in enumerate(prefixes):
@@ -242,29 +236,26 @@ class StateReader(MemtableStack):
             return row_head((only[1], only[2]))
         return row_head(self.first_row(prefix))
 
-    def _scan_heads(self, prefixes: list[bytes], heads: list[bytes]) -> bool:
-        """Append the heads on disk and return True, unless there are many other rows between the prefixes."""
-        limit = DENSE_ROWS_PER_PREFIX * len(prefixes)
-        keys, rows, is_full = self._read_chunks(min(prefixes), max(prefixes) + SUFFIX_END, limit, DENSE_BYTES_MAX)
-        if is_full:
-            return False
-        found: dict[bytes, bytes] = {}
-        for key, stored in zip(reversed(keys), reversed(rows), strict=True):
-            size = len(key) - stored[0]
-            found[key[:size]] = key[size:] + (stored[1:2] if len(stored) > 1 + CHECKSUM_BYTES else b"\0")
-        heads += map(found.get, prefixes, repeat(b""))
-        return True
-
-    def _seek_heads(self, prefixes: list[bytes], heads: list[bytes]) -> None:
-        """Append the heads on disk. A leader looks up the keys of a write twice, so the results are cached."""
+    def _disk_heads(self, prefixes: list[bytes]) -> list[bytes]:
+        """Return the heads on disk. They are cached, because a leader looks up the keys of a write at least twice."""
         cache = self._head_cache
-        if len(cache) > SEEK_CACHE_MAX:
+        if all(map(cache.__contains__, prefixes)):
+            return list(map(cache.__getitem__, prefixes))
+        heads: list[bytes] = []
+        size, is_empty = DENSE_PREFIXES_INITIAL, True
+        while group := prefixes[len(heads) : len(heads) + size]:
+            first, last, limit = min(group), max(group) + SUFFIX_END, DENSE_ROWS_PER_PREFIX * len(group)
+            keys, rows, is_full = self._read_chunks(first, last, limit, DENSE_BYTES_MAX)
+            size, is_empty = 8 * size, is_empty and not keys
+            if is_full:
+                heads += [row_head(self._first_disk_row(each, b"")) for each in prefixes[len(heads) :]]
+            else:
+                heads += _heads_among(group, keys, rows)
+        if len(cache) > HEAD_CACHE_MAX:
             cache.clear()
-        for prefix in prefixes:
-            head = cache.get(prefix)
-            if head is None:
-                head = cache[prefix] = row_head(self._first_disk_row(prefix, b""))
-            heads.append(head)
+        if not is_empty:
+            cache.update(zip(prefixes, heads, strict=True))
+        return heads
 
     def _active_rows_first(self, prefix: bytes, start: bytes, bound: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yield a prefix's rows from `start` on, given that only the active memtable has suffixes before `bound`."""
@@ -320,12 +311,7 @@ class StateReader(MemtableStack):
         The result has all rows of its prefixes, and ends before the first prefix that a memtable has. It may be empty.
         """
         bound = next(self.prefixes(first, last), last)
-        try:
-            keys, rows, is_full = (
-                self._read_chunks(first, bound, limit, bytes_max) if first < bound else ([], [], False)
-            )
-        except CORRUPTION_ERRORS as error:
-            raise self._on_corruption(error) from None
+        keys, rows, is_full = self._read_chunks(first, bound, limit, bytes_max) if first < bound else ([], [], False)
         if is_full:
             bound = keys[-1][: len(keys[-1]) - rows[-1][0]]  # The last prefix may have further rows.
             count = bisect_left(keys, bound)
@@ -336,27 +322,47 @@ class StateReader(MemtableStack):
         self, first: bytes, last: bytes, limit: int, bytes_max: int
     ) -> tuple[list[bytes], list[bytes], bool]:
         """Return the checked keys and rows of [first, last), and whether they end early because they exceed a limit."""
-        if self._transaction is None:
-            self._begin_read()
-        cursor = self._transaction.cursor()
-        keys: list[bytes] = []
-        rows: list[bytes] = []
-        items = iter(()) if self._seek(cursor, first) is None else cursor.iternext()
-        size, chunk_rows, reached = 0, 2, last
-        while chunk := list(islice(items, min(chunk_rows, limit + 1 - len(keys)))):
-            chunk_keys, chunk_values = zip(*chunk)  # noqa: B905 - all items are pairs, and the check costs time
-            keys += chunk_keys
-            rows += chunk_values
-            size += sum(map(len, chunk_values))
-            if len(keys) > limit or size > bytes_max or keys[-1] >= last:
-                reached = min(keys[-1], last)
-                break
-            chunk_rows = min(chunk_rows * 4, CHUNK_ROWS_MAX)
-        check_rows(keys, rows, self._path)
-        self._ensure_verified(first, reached)
+        try:
+            if self._transaction is None:
+                self._begin_read()
+            cursor = self._transaction.cursor()
+            keys: list[bytes] = []
+            rows: list[bytes] = []
+            items: Iterator[tuple[bytes, bytes]] = iter(()) if self._seek(cursor, first) is None else cursor.iternext()
+            if self._ensure_verified(first, first)[1] != KEYS_END:
+                items = self._verifying(items, first, last)
+            size, chunk_rows, reached = 0, 2, last
+            while chunk := list(islice(items, min(chunk_rows, limit + 1 - len(keys)))):
+                chunk_keys, chunk_values = zip(*chunk)  # noqa: B905 - all items are pairs, and the check costs time
+                keys += chunk_keys
+                rows += chunk_values
+                size += sum(map(len, chunk_values))
+                if len(keys) > limit or size > bytes_max or keys[-1] >= last:
+                    reached = min(keys[-1], last)
+                    break
+                chunk_rows = min(chunk_rows * 4, CHUNK_ROWS_MAX)
+            check_rows(keys, rows, self._path)
+            self._ensure_verified(first, reached)
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
         count = bisect_left(keys, last)
         del keys[count:], rows[count:]
         return keys, rows, reached < last
+
+    def _verifying(
+        self, items: Iterator[tuple[bytes, bytes]], first: bytes, last: bytes
+    ) -> Iterator[tuple[bytes, bytes]]:
+        """Yield a cursor's rows through the first at or after `last`, and verify each segment as they reach it.
+
+        LMDB trusts its pages, so a cursor that runs ahead into a damaged one can abort the process.
+        """
+        bound = first
+        for item in items:
+            if item[0] >= bound:
+                bound = min(last, self._ensure_verified(first, min(item[0], last))[1])
+            yield item
+            if item[0] >= last:
+                return
 
     def _merge_forward(
         self, disk: Iterator[tuple[bytes, bytes, bytes]], prefixes: Iterator[bytes]
@@ -458,3 +464,14 @@ class StateReader(MemtableStack):
                 yield prefix, reversed(rows)
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
+
+
+def _heads_among(prefixes: list[bytes], keys: list[bytes], rows: list[bytes]) -> list[bytes]:
+    """Return the head of each prefix among ascending stored rows."""
+    heads = [b""] * len(prefixes)
+    for position, prefix in enumerate(prefixes if keys else ()):
+        found = bisect_left(keys, prefix)
+        if found < len(keys) and keys[found].startswith(prefix):
+            stored = rows[found]
+            heads[position] = keys[found][len(prefix) :] + (stored[1:2] if len(stored) > 1 + CHECKSUM_BYTES else b"\0")
+    return heads

@@ -5,6 +5,7 @@ it can be committed in between.
 """
 
 from dataclasses import replace
+from itertools import islice
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -31,6 +32,11 @@ from argosy.sql.statements.schema.storage import add_built_index, discard_storag
 from argosy.sql.statements.schema.views import require_valid_views
 from argosy.sql.statements.table import column_positions
 from argosy.sql.storage.catalog import Check, ForeignKey, Table
+from argosy.sql.storage.key_encoding import prefix_end
+
+# Once a validation has read more parents, one span replaces their keys in the read set. A commit handles its keys in
+# one step, during which no other connection is served.
+PARENT_READS_MAX = 10_000
 
 
 def add_primary_key(context: SchemaContext, table: Table, columns: tuple[ast.Column, ...], name: str) -> Coro[Table]:
@@ -220,11 +226,24 @@ def _validate_check(context: SchemaContext, table: Table, check: Check) -> Coro[
 def validate_foreign_key(context: SchemaContext, child: Table, key: ForeignKey, rows: bool) -> Coro[None]:
     """Check that a foreign key matches its parent and, with `rows`, that every child has one. Raises 23503."""
     parent = yield from context.schema.table(context.transaction, key.parent)
+    prefix = b"" if parent is None else parent.index_prefix(referenced_key(child, key, parent)[1])
+    if not rows:
+        return
     if parent is not None:
-        referenced_key(child, key, parent)
-    if rows:
-        if parent is not None:
-            context.will_read_all(parent)
-        yield from context.for_each_batch(
-            child, table_fields(child), lambda batch: check_references(child, key, batch, context.transaction)
-        )
+        context.will_read_all(parent)
+    inner = context.loading.inner
+    reads, has_span = inner.state.reads, False
+    earlier_count = len(reads)
+
+    def check(batch: Rows) -> Coro[None]:
+        nonlocal has_span
+        yield from check_references(child, key, batch, context.transaction)
+        if prefix and not has_span and len(reads) > earlier_count + PARENT_READS_MAX:
+            yield from inner.count(prefix, prefix_end(prefix))
+            has_span = True
+        if has_span:
+            covered = inner.range_key(prefix)
+            for each in [each for each in islice(reads, earlier_count, None) if each.startswith(covered)]:
+                del reads[each]
+
+    yield from context.for_each_batch(child, table_fields(child), check)

@@ -1,5 +1,6 @@
 """Loads, rewrites and deletes that are larger than a transaction, with the limits lowered."""
 
+from contextlib import nullcontext
 from functools import partial
 from random import Random
 
@@ -133,6 +134,22 @@ def test_abandoned_index_build_leaves_nothing_for_the_next_one(run):
     run.session.rollback()
     run("CREATE INDEX i ON t (a, k)")
     assert run.verify_indexes("t")["i"] == ROWS
+
+
+@pytest.mark.parametrize("is_disturbed", [False, True])
+def test_new_foreign_key_depends_on_many_parents_through_one_span(run, monkeypatch, is_disturbed):
+    monkeypatch.setattr("argosy.sql.statements.alter.constraints.PARENT_READS_MAX", 50)
+    load(run)
+    run("CREATE TABLE child (k INTEGER PRIMARY KEY)")
+    run("INSERT INTO child SELECT k FROM t")
+    run("COMMIT")
+    run("BEGIN")
+    run("ALTER TABLE child ADD FOREIGN KEY (k) REFERENCES t")
+    assert len(run.session.state.transaction.inner.state.reads) < 50
+    if is_disturbed:
+        run.new_session()("DELETE FROM t WHERE k = 7")
+    with expect_error("40001", "retry") if is_disturbed else nullcontext():
+        run("COMMIT")
 
 
 def test_retried_change_locks_the_table(run, monkeypatch):

@@ -28,6 +28,7 @@ COUNTS = {
     "sql.executor.spill.spool": "CACHED_BLOCKS",
     "sql.executor.spill.workspace": "FIRST_SLICE_ROWS",
     "sql.expression.value_lists": "KEPT_VALUES_MIN",
+    "sql.statements.alter.constraints": "PARENT_READS_MAX",
     "sql.statements.index": "BACKFILL_BATCH_ROWS",
     "sql.statements.table": "PURGE_BATCH_ROWS",
     "ranges.base.config": "SCAN_ROWS_MAX",

@@ -30,6 +30,8 @@ def test_skipped_keys_cannot_block_or_push(seed):
     keys = sorted(rng.sample(KEYS, rng.choice((40, 150))))
     checked, admitted = keys_to_check(mvcc, keys, TS), keys_to_admit(mvcc, leader_state, keys, TS, 1)
     assert admitted[0] == keys[0]
+    for key, is_present in zip(keys, mvcc.settled_presence(keys, TS - 1), strict=True):
+        assert is_present == (None if key in checked else mvcc.get(encode_key(key), TS)[1] is not None)
     for key in keys:
         intent, latest_ts = mvcc.intent_and_latest(encode_key(key))
         assert key in checked or (intent is None and latest_ts < TS)

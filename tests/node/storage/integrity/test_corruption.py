@@ -29,6 +29,9 @@ DAMAGE = [corruption.flip_value, corruption.flip_key, corruption.drop_rows, corr
 READS = {
     "get": lambda state: state.get(VICTIM, SUFFIX),
     "first": lambda state: state.first_row(VICTIM),
+    "heads": lambda state: state.first_heads([prefix(698), VICTIM]),
+    "distant heads": lambda state: state.first_heads([prefix(2), VICTIM]),
+    "bulk": lambda state: state.stored_rows(prefix(2), prefix(COUNT), COUNT, 1 << 20),
     "rows": lambda state: list(state.rows(VICTIM)),
     "scan": lambda state: list(state.scan(prefix(2), prefix(COUNT))),
     "scan of one key": lambda state: list(state.scan(VICTIM, prefix(701))),

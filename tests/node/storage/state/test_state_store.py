@@ -11,8 +11,11 @@ import pytest
 
 from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.state import store as state_module
 from argosy.node.storage.state.store import StateStore
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.state import split_finder
 from tests.node.support.state_helpers import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 from tests.work import lines_of
 
@@ -52,6 +55,32 @@ def test_rows_are_readable_before_and_after_a_flush(state: StateStore) -> None:
             assert state.wait_flushed() == [StateFlushed(((1, index),))]
             assert scan_all(state) == expected_rows(index)
             assert state.load() == 0
+
+
+@pytest.mark.parametrize("step", [1, 2, 50])
+def test_heads_are_those_of_the_first_rows(state: StateStore, step: int) -> None:
+    prefixes = [b"k%04d" % number for number in range(1_000)]
+    for index, suffix in enumerate((b"\3b", b"\3a", b"\3c"), 1):
+        for number, prefix in list(enumerate(prefixes[:900]))[:: index + 1]:
+            state.put(prefix, suffix, (b"", b"x", b"yz")[number % 3])
+        state.delete(prefixes[100 * index], b"\3b")
+        state.commit_batch(1, index, b"state")
+        for _ in range(2):  # The second lookup is cached.
+            wanted = prefixes[::step]
+            assert state.first_heads(wanted) == [row_head(state.first_row(each)) for each in wanted]
+        state.wait_flushed()
+
+
+def test_split_key_of_rows_on_disk_is_in_the_middle(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(split_finder, "SPLIT_BULK_BYTES_MIN", 0)
+    monkeypatch.setattr(split_finder, "SPLIT_SCAN_ROWS_MAX", 7)
+    keys = [b"\x10%04d" % number for number in range(1_000)]
+    state.bootstrap([(encode_key(key), suffix, b"v") for key in keys for suffix in (b"a", b"b")], {1: (1, b"state")})
+    state.put(encode_key(keys[300]), b"c", b"v")
+    finder, is_done = split_finder.SplitKeyFinder(state, b"\x10", b"\x11"), False
+    while not is_done:
+        is_done, key = finder.step(18_000)
+    assert keys[485] < key < keys[515]
 
 
 def test_bootstrap_is_durable_immediately(path: Path) -> None:

@@ -2,7 +2,6 @@
 
 options.py   the options, their defaults and their checks
 decoder.py   text to rows, piece by piece
-columns.py   many fields of one type to their values
 encoder.py   rows to lines
 binary.py    the binary format, in both directions
 """

@@ -10,6 +10,7 @@ from functools import partial
 from io import StringIO
 from itertools import repeat
 
+from argosy.sql.base.datatypes.columns import ColumnReader
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
@@ -17,7 +18,6 @@ from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.temporal import read_timestamp
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
 from argosy.sql.base.values import parse_bytea
-from argosy.sql.copying.columns import ColumnReader
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, decode_backslashes, selected_columns
 from argosy.sql.storage.catalog import Column
 

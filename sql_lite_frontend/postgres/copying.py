@@ -6,13 +6,13 @@ from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
+from argosy.sql.base.datatypes.columns import column_reader
 from argosy.sql.base.datatypes.pg_types import data_type, text_decoder
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
-from argosy.sql.copying.columns import column_reader
 from argosy.sql.copying.decoder import RECORD_CHARS_MAX, RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options

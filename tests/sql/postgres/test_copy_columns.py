@@ -8,10 +8,10 @@ import pytest
 from argosy.sql.base.datatypes.builtin.fractions import REAL, Numeric
 from argosy.sql.base.datatypes.builtin.integers import INT4, INTEGER, SMALLINT
 from argosy.sql.base.datatypes.builtin.text import TEXT, Char, Varchar
+from argosy.sql.base.datatypes.columns import column_reader
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
-from argosy.sql.copying.columns import column_reader
 from argosy.sql.copying.decoder import RowDecoder
 
 KINDS = [INTEGER, INT4, SMALLINT, REAL, Numeric(), Numeric(4, 2), Numeric(3, 0), Numeric(2, 2), TEXT, Varchar(3)]

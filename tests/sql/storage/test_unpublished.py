@@ -1,6 +1,5 @@
 """Loads, rewrites and deletes that are larger than a transaction, with the limits lowered."""
 
-from contextlib import nullcontext
 from functools import partial
 from random import Random
 
@@ -148,7 +147,8 @@ def test_new_foreign_key_depends_on_many_parents_through_one_span(run, monkeypat
     assert len(run.session.state.transaction.inner.state.reads) < 50
     if is_disturbed:
         run.new_session()("DELETE FROM t WHERE k = 7")
-    with expect_error("40001", "retry") if is_disturbed else nullcontext():
+        assert expect_error(run, "COMMIT").state == "40001"
+    else:
         run("COMMIT")
 
 

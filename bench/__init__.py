@@ -5,6 +5,7 @@
     argosy bench kv --connections 64 --inflight 1 --write    autocommit puts to three nodes
     argosy bench kv --write --peer etcd                      the same, alternating with etcd
     argosy bench kv --ycsb A --ycsb E                        YCSB workloads, with every read verified
+    argosy bench tpcc --peer postgresql                      derived from TPC-C, alternating with PostgreSQL
     argosy bench compare old.json new.json --fail            changes between two result files that exceed noise
     python -m argosy.bench.demo                              a cluster that loses a node under load
 
@@ -13,7 +14,7 @@
 Nodes, baseline systems and the load share the machine's cores. Each result therefore gives the CPU time per request
 next to the throughput, because CPU time depends little on other activity. Argosy and a baseline are measured in
 alternating runs (A B A B). Only `argosy bench scaling --connect` covers several machines and TLS. The baselines are
-etcd, SQLite and LMDB.
+etcd, PostgreSQL, SQLite and LMDB.
 
 - `cli`: the entry point and exit codes of `argosy bench`.
 - `commands`: one module per family of commands.

@@ -89,7 +89,11 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
 )
 @click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
 @runs_option
-@peer_option
+@click.option(
+    "--peer",
+    type=click.Choice(["etcd", "puts"]),
+    help="Alternate with etcd or with Argosy's puts, and print the ratios.",
+)
 @seed_option
 @json_option
 def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
@@ -98,7 +102,8 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
     Each transfer is a strictly serializable transaction that reads and writes two keys in two ranges. At the end, the
     total balance must equal the initial total, both in the latest state and at the commit timestamps of some transfers.
     With --peer etcd, the runs alternate with etcd's compare-and-put transaction on one key, from the same number of
-    clients.
+    clients. With --peer puts, they alternate with puts to one range of another cluster. The ratio of
+    `cpu_us_per_request_all` is then the nodes' cost of a transfer, in puts.
     """
     from argosy.bench.scenarios.bank import BankParams, run
 

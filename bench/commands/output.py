@@ -1,6 +1,7 @@
 """Output that the commands share: progress, result rows, and the directory of a report."""
 
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -27,6 +28,13 @@ def run_and_print(as_json: bool, measure: MeasureFn) -> None:
         finally:
             if isinstance(rows, Generator):  # Its cleanup must also run if printing fails.
                 rows.close()
+
+
+def rows_of(batches: Generator[list[ResultRow], None, None]) -> Iterator[ResultRow]:
+    """Yield the rows of a benchmark that measures them in batches. Closing the result stops the benchmark."""
+    with closing(batches):
+        for rows in batches:
+            yield from rows
 
 
 def prepare_output_dir(output: Path) -> None:

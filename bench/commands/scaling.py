@@ -4,6 +4,7 @@ from functools import partial
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from argosy.bench.commands.options import (
     NODES_MAX,
@@ -14,7 +15,7 @@ from argosy.bench.commands.options import (
     reject_ignored_options,
     seed_option,
 )
-from argosy.bench.commands.output import run_and_print
+from argosy.bench.commands.output import rows_of, run_and_print
 from argosy.cli.support.options import StrictFloatRange
 
 WORKLOAD_NAMES = ("put", "get", "transfer", "ycsb-A")
@@ -34,8 +35,8 @@ share_option = click.option(
     "--workload",
     "workloads",
     multiple=True,
-    type=click.Choice(WORKLOAD_NAMES),
-    help="Run only this workload. May be repeated.",
+    type=click.Choice([*WORKLOAD_NAMES, "tpcc"]),
+    help="Run only this workload. May be repeated. tpcc runs only on request, by default on 3, 6 and 9 nodes.",
 )
 @share_option
 @click.option("--peer", type=click.Choice(["etcd"]), help="Also measure etcd under the same cap, and print the ratios.")
@@ -54,8 +55,12 @@ share_option = click.option(
     type=click.IntRange(1, 1024),
     help="Keep this many puts in flight per node. Gets use twice that, YCSB a quarter and transfers an eighth.",
 )
-@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Report the mean of this many consecutive runs.")
+@click.option(
+    "--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long, or four times as long for tpcc."
+)
+@click.option(
+    "--runs", default=3, type=click.IntRange(1), help="Report the mean of this many runs. The sizes take turns."
+)
 @seed_option
 @json_option
 def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str | None, **options: Any) -> None:
@@ -65,6 +70,8 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     This needs no root. `share_used` is what each node really used. `limit` names the bottleneck, and `limited_by_load`
     is true if the load or this machine could not keep up. For the plot, run `argosy bench suite --only scaling`.
 
+    The workload tpcc is that of `argosy bench tpcc`. It is derived from TPC-C, and gives no official result.
+
     With --connect, the workloads run on an existing cluster, without a cap. They saturate it, so other clients will be
     slower meanwhile. The benchmark splits and writes only under a random prefix, changes no settings, and deletes its
     keys at the end, also after Ctrl-C. The cluster merges the empty ranges later.
@@ -72,6 +79,7 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     \b
     Examples:
       argosy bench scaling --nodes 3,9 --workload put --peer etcd
+      argosy bench scaling --workload tpcc
       argosy bench scaling --connect db1:4480 --tls-dir certs --processes 8
     """
     if connect is None:
@@ -79,6 +87,8 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
         reject_ignored_options(() if peer else ("etcd_sizes",), "without --peer")
     else:
         reject_ignored_options(("sizes", "share", "peer", "etcd_sizes"), "with --connect")
+        if "tpcc" in options["workloads"]:
+            raise click.UsageError("--workload tpcc cannot be used with --connect")
     from argosy.bench.harness.admin import ExistingCluster
     from argosy.bench.results.console import print_notice
     from argosy.bench.scenarios.scaling import existing, throughput
@@ -86,9 +96,11 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
 
     options["workloads"] = tuple(dict.fromkeys(options["workloads"] or WORKLOAD_NAMES))
     options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
+    if click.get_current_context().get_parameter_source("sizes") is ParameterSource.COMMANDLINE:
+        options["tpcc_sizes"] = options["sizes"]
     params = ScalingParams(**options)
     if connect is None:
-        run_and_print(as_json, partial(throughput.run, params))
+        run_and_print(as_json, lambda progress: rows_of(throughput.run(params, progress)))
     else:
         run_and_print(as_json, partial(existing.run, ExistingCluster(connect, tls_dir), params, print_notice))
 

@@ -1,15 +1,12 @@
 """Commands that measure SQL."""
 
-from collections.abc import Generator, Iterator
-from contextlib import closing
 from itertools import chain
 from typing import Any
 
 import click
 
 from argosy.bench.commands.options import SECONDS_TYPE, json_option, nodes_option, runs_option, seed_option
-from argosy.bench.commands.output import run_and_print
-from argosy.bench.results.statistics import ResultRow
+from argosy.bench.commands.output import rows_of, run_and_print
 from argosy.cli.support.options import StrictFloatRange
 
 
@@ -80,7 +77,23 @@ def pgbench(as_json: bool, read_committed: bool, **shape: int) -> None:
     from argosy.bench.scenarios.pgbench.run import PgbenchParams, run
 
     params = PgbenchParams(read_committed=read_committed, **shape)
-    run_and_print(as_json, lambda progress: _rows_of(run(params, progress)))
+    run_and_print(as_json, lambda progress: rows_of(run(params, progress)))
+
+
+@click.command("sql-bulk", short_help="Compare COPY and other bulk SQL with PostgreSQL.")
+@click.option("--rows", default=300_000, type=click.IntRange(100, 400_000), help="Load this many rows.")
+@runs_option
+@seed_option
+@json_option
+def sql_bulk(rows: int, runs: int, seed: int, as_json: bool) -> None:
+    """Time COPY, CREATE INDEX, count(*) and the DELETE of every tenth row, on one node and on PostgreSQL in turn.
+
+    The statements run in that order on a new table of four columns. `time_ratio` is Argosy's time divided by
+    PostgreSQL's, and `per_second` counts the rows of the whole table. This needs PostgreSQL's programs.
+    """
+    from argosy.bench.scenarios.sql_bulk import run
+
+    run_and_print(as_json, lambda progress: run(rows, runs, seed, progress))
 
 
 @click.command(short_help="Run a benchmark derived from TPC-C.")
@@ -124,10 +137,4 @@ def tpcc(as_json: bool, isolation: tuple[str, ...], peer: str | None, **options:
     shape = TpccShape(options.pop("warehouses"), options.pop("clients"), options.pop("scale"))
     levels = tuple(dict.fromkeys(each.replace("-", " ") for each in isolation)) or ISOLATION_LEVELS
     params = TpccParams(shape, isolation_levels=levels, with_postgres=peer is not None, **options)
-    run_and_print(as_json, lambda progress: _rows_of(run(params, progress)))
-
-
-def _rows_of(batches: Generator[list[ResultRow], None, None]) -> Iterator[ResultRow]:
-    with closing(batches):
-        for rows in batches:
-            yield from rows
+    run_and_print(as_json, lambda progress: rows_of(run(params, progress)))

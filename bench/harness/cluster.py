@@ -34,7 +34,9 @@ CLUSTER_SETTINGS = ClusterSettings(replicas=3, split_bytes=1 << 40)
 T = TypeVar("T")
 
 
-def wait_for(description: str, probe: Callable[[], T | None], timeout: float = START_SECONDS_MAX) -> T:
+def wait_for(
+    description: str, probe: Callable[[], T | None], timeout: float = START_SECONDS_MAX, pause: float = POLL_SECONDS
+) -> T:
     """Poll `probe` until it returns a truthy value, and return that value. Raises BenchFailed on timeout.
 
     `NodeError` and `Unavailable` count as a falsy result.
@@ -49,7 +51,7 @@ def wait_for(description: str, probe: Callable[[], T | None], timeout: float = S
             last = result
         except (NodeError, Unavailable) as error:
             last = error
-        time.sleep(POLL_SECONDS)
+        time.sleep(pause)
     raise BenchFailed(f"timed out after {timeout:.0f} s waiting for {description} (last result: {last})")
 
 

@@ -5,6 +5,8 @@
 - `bank`: transactions over two ranges, optionally compared with etcd.
 - `coordination`: watches, compare-and-set, locks, leases and the etcd gateway, optionally compared with etcd.
 - `pgbench`: PostgreSQL's benchmark, compared with PostgreSQL.
+- `tpcc`: a benchmark that is derived from TPC-C, optionally compared with PostgreSQL.
+- `sql_bulk`: statements on a whole table, compared with PostgreSQL.
 - `contention`: many clients that increment one counter.
 - `bulk`: bulk loading, scans and repair, optionally compared with another release.
 - `metrics`: the cost of scraping every node's metrics.

@@ -16,6 +16,7 @@ from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, shape_of, summary_row
+from argosy.bench.scenarios import kv
 from argosy.bench.workloads.transfers import TransferWorkload, bank_split_keys
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
@@ -36,7 +37,9 @@ class BankParams:
 
 
 def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
-    """Run the benchmark and return Argosy's row. With the etcd baseline, add etcd's row and the ratios."""
+    """Run the benchmark and return Argosy's row. With a baseline, add its row and the ratios."""
+    if baseline == "puts":
+        return _compare_with_puts(params, progress)
     if baseline != "etcd":
         progress(f"starting {params.nodes} nodes")
         argosy_runs, leaders = _measure(params, progress, lambda: None)
@@ -56,6 +59,21 @@ def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[
     etcd_shape = {"clients": params.clients, "connections": params.clients}
     etcd_row = summary_row("etcd", "compare-and-put", etcd_shape, etcd_runs, leader=etcd_cluster.leader)
     return [argosy_row, etcd_row, ratio_row(argosy_row, etcd_row)]
+
+
+def _compare_with_puts(params: BankParams, progress: ProgressFn) -> list[ResultRow]:
+    """Alternate with the default load of `argosy bench kv`, from as many clients."""
+    put_params = kv.KvParams(params.nodes, params.clients, 1, 1, "put", params.seconds, params.runs, params.seed)
+    put_runs: list[RunResult] = []
+    progress(f"starting two clusters of {params.nodes} nodes")
+    with ProcessCluster() as cluster:
+        kv.start_cluster(cluster, put_params)
+        with kv.closed_loop(cluster, put_params) as measure:
+            measure(min(params.seconds, kv.WARMUP_SECONDS))
+            runs, leaders = _measure(params, progress, lambda: put_runs.append(measure(params.seconds)))
+    transfers = summary_row("argosy", "transfer", shape_of(params), runs, leaders=leaders)
+    puts = summary_row("argosy", "put", put_params.to_json(), put_runs)
+    return [transfers, puts, ratio_row(transfers, puts) | {"ratio": "transfer/put"}]
 
 
 def _measure(

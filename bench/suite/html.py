@@ -129,6 +129,8 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
             load = ""
             if "inflight" in shape and "ranges" in shape:
                 load = f", {shape['connections']} × {shape['inflight']}, {format_ranges(shape['ranges'])}"
+            if isolation := row.get("isolation") or shape.get("isolation"):
+                load = f", {isolation}"
             metric_label = "throughput" if name == "per_second" else "requests per CPU second"
             spread = f"{row.get(f'{name}_min', '')} to {row.get(f'{name}_max', '')}"
             cpu = row.get("cpu_us_per_request_all", "")

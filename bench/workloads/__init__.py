@@ -7,5 +7,6 @@ the checks that cost the client little.
 - `distributions`: the uniform, zipfian and latest key distributions.
 - `ycsb`: the workloads A to F of the Yahoo! Cloud Serving Benchmark.
 - `transfers`: bank transfers between ranges, with a constant total balance.
+- `tpcc`: the schema, transactions and checks of a workload that is derived from TPC-C.
 - `spread`: the workloads of the scaling benchmark, which several processes can run at once.
 """

@@ -33,6 +33,11 @@ class PgbenchParams:
     seed: int = 1
     read_committed: bool = False
 
+    @property
+    def isolation(self) -> str:
+        """The isolation level, as PostgreSQL spells it."""
+        return "read committed" if self.read_committed else "serializable"
+
 
 @dataclass(slots=True)
 class _Server:
@@ -88,6 +93,7 @@ def _summarize(name: str, script: str, params: PgbenchParams, measured: list[tup
         {"scale": params.scale, "clients": params.clients}
         | ({"read_committed": True} if params.read_committed else {}),
         [result for result, _ in measured],
+        isolation=params.isolation,
         retried_share=round(sum(each.retried for each in reports) / transactions, 3),
         retries_per_transaction=round(sum(each.retries for each in reports) / transactions, 3),
         failed=sum(each.failed for each in reports),
@@ -108,7 +114,7 @@ def _compare(servers: list[_Server], script: str, params: PgbenchParams, progres
             progress(f"pgbench: adding up the balances of {server.name}")
             server.verify()
     ours, theirs = (_summarize(name, script, params, runs) for name, runs in measured.items())
-    return [ours, theirs, ratio_row(ours, theirs) | {"target": TARGET_RATIO}]
+    return [ours, theirs, ratio_row(ours, theirs) | {"isolation": params.isolation, "target": TARGET_RATIO}]
 
 
 def unmet_requirement() -> str:
@@ -121,12 +127,14 @@ def unmet_requirement() -> str:
     return "" if can_retry() else "this pgbench cannot retry transactions; install that of PostgreSQL 15 or later"
 
 
-def run(params: PgbenchParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+def run(
+    params: PgbenchParams, progress: ProgressFn, scripts: tuple[str, ...] = SCRIPTS
+) -> Generator[list[ResultRow], None, None]:
     """Yield the rows of Argosy, of PostgreSQL and of their ratio, for each script."""
     if reason := unmet_requirement():
         raise BenchFailed(reason)
     progress("pgbench: starting both servers")
-    isolation = {"default_transaction_isolation": "read committed" if params.read_committed else "serializable"}
+    isolation = {"default_transaction_isolation": params.isolation}
     with (
         PostgresServer(BENCH_SETTINGS | isolation) as postgres,
         PostgresCluster(params.read_committed) as cluster,
@@ -140,5 +148,7 @@ def run(params: PgbenchParams, progress: ProgressFn) -> Generator[list[ResultRow
         ]
         for server in servers:
             server.load(params.scale, progress)
-        for script in SCRIPTS:
+            if (level := server.clients.query("SHOW transaction_isolation")[0]) != params.isolation:
+                raise BenchFailed(f"{server.name} runs at {level} instead of {params.isolation}")
+        for script in scripts:
             yield _compare(servers, script, params, progress)

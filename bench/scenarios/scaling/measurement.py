@@ -11,7 +11,7 @@ from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.steady.load import LoadSample, SteadyLoad
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow, summary_row
+from argosy.bench.results.statistics import ResultRow, round_rate, summary_row
 from argosy.bench.workloads.spread import SPREAD_WORKLOADS, KeyLayout
 
 BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it is in use.
@@ -31,6 +31,7 @@ class ScalingParams:
     """Parameters of the scaling benchmark. `ranges` and `inflight` are per node. A `share` of 0 is the default one."""
 
     sizes: tuple[int, ...] = (1, 3, 5, 7, 9)
+    tpcc_sizes: tuple[int, ...] = (3, 6, 9)
     etcd_sizes: tuple[int, ...] = (3, 5, 7)
     workloads: tuple[str, ...] = tuple(SPREAD_WORKLOADS)
     etcd_workloads: tuple[str, ...] = ("put", "get")
@@ -38,7 +39,7 @@ class ScalingParams:
     ranges: int = 2
     inflight: int = 256
     processes: int = 1
-    seconds: float = 2.0
+    seconds: float = 3.0
     runs: int = 3
     seed: int = 1
 
@@ -97,8 +98,8 @@ def result_row(spec: LoadSpec, nodes: int, share: float, samples: Sequence[LoadS
     peer = "etcd" if spec.client == "etcd" else "argosy"
     shape |= {} if peer == "etcd" else {"ranges": spec.ranges}
     row = summary_row(peer, f"scaling-{spec.workload}", shape, [sample.as_run() for sample in samples], **extra)
-    # The runs are consecutive, and a median would leave out those in which the nodes flush their memtables.
-    row["per_second"] = round(mean(sample.per_second for sample in samples))
+    # A median would leave out the runs in which the nodes flush their memtables.
+    row["per_second"] = round_rate(mean(sample.per_second for sample in samples))
     if not used:
         del row["share_used"], row["shape"]["share"], row["cpu_us_per_request"]
         del row["cpu_us_per_request_all"], row["runs"]["cpu_us_per_request_all"]

@@ -33,7 +33,6 @@ def spread_evenly(cluster: ProcessCluster, ranges: int) -> None:
 
     def is_even() -> bool:
         nonlocal idle_since
-        time.sleep(SETTLE_POLL_SECONDS)
         places = _places(cluster)
         if len(places) != ranges or not all(each.leader for each in places):
             return False
@@ -49,7 +48,7 @@ def spread_evenly(cluster: ProcessCluster, ranges: int) -> None:
             idle_since = time.monotonic()
         return not moves
 
-    wait_for("an even placement of the ranges", is_even, 2 * SETTLE_SECONDS_MAX)
+    wait_for("an even placement of the ranges", is_even, 2 * SETTLE_SECONDS_MAX, SETTLE_POLL_SECONDS)
 
 
 def _places(cluster: ProcessCluster) -> list[RangePlace]:

@@ -1,26 +1,32 @@
 """`argosy bench scaling`: throughput by cluster size, with the same CPU share for every node, beside etcd.
 
 The ranges and the requests in flight grow with the cluster, so that each node has the same load at every size. Clusters
-start and load their data without the cap.
+start and load their data without the cap. They all stay up, and take turns in short runs, because the speed of a
+machine can change by a third within minutes.
 """
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from functools import partial
 from random import Random
 
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
-from argosy.bench.harness.cpu_cap.cap import CpuCap, default_share
-from argosy.bench.harness.steady.load import steady_load
+from argosy.bench.harness.cpu_cap.cap import default_share
+from argosy.bench.harness.postgres import unmet_requirement
+from argosy.bench.harness.steady.rounds import Trial, alternate
 from argosy.bench.harness.steady.sources import LoadSpec, etcd_put
 from argosy.bench.harness.wire.grpc_client import connect_grpc
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow, unpaired_ratio
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.kv import with_routes
-from argosy.bench.scenarios.scaling.measurement import ScalingParams, load_rows, result_row, sample_runs, verify_rows
+from argosy.bench.scenarios.scaling.measurement import ScalingParams, load_rows, result_row, verify_rows
 from argosy.bench.scenarios.scaling.placement import spread_evenly
+from argosy.bench.scenarios.tpcc.database import TpccShape, argosy_database, outcomes
 from argosy.bench.workloads.spread import Gets
 from argosy.txn.client.transaction import Row
 
@@ -30,29 +36,32 @@ BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 ETCD_ENVIRONMENT = {"GOMAXPROCS": "1"}
 ETCD_INFLIGHT_DIVISORS = (1, 4)  # Too many requests in flight slow a capped etcd down.
 ETCD_LOADERS = 256
-ETCD_PROBES = 10  # The load goes to all members, so it does not matter which one leads.
+TPCC_SECONDS_FACTOR = 4  # A capped node completes only a few of these transactions per second.
 
 
-def run(params: ScalingParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
-    """Yield a row for each size and workload, then those of etcd, then the ratios."""
+def run(params: ScalingParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+    """Yield, for each workload, a row for each size, then those of etcd, then the ratios."""
     params = replace(params, share=params.share or default_share())
-    if params.etcd_sizes:
-        etcd.require_etcd()
-    rows = []
-    measurements: list[tuple[Callable[..., list[ResultRow]], int]] = [
-        (_measure_argosy, nodes) for nodes in params.sizes
-    ]
-    if set(params.etcd_workloads) & set(params.workloads):
-        measurements += [(_measure_etcd, members) for members in params.etcd_sizes]
-    for measure, size in measurements:
-        for row in measure(params, size, progress):
-            rows.append(row)
-            yield row
-    yield from ratio_rows(rows)
+    workloads = [each for each in params.workloads if each != "tpcc"]
+    etcd_sizes = params.etcd_sizes if set(params.etcd_workloads) & set(workloads) else ()
+    if etcd_sizes:
+        etcd.require_etcd(with_h2load=False)
+    if "tpcc" in params.workloads and (reason := unmet_requirement(with_server=False)):
+        raise BenchFailed(reason)
+    with ExitStack() as stack:
+        ours = [stack.enter_context(_cluster(params, nodes, progress)) for nodes in params.sizes if workloads]
+        theirs = [stack.enter_context(_etcd_cluster(params, members, progress)) for members in etcd_sizes]
+        for workload in workloads:
+            rows = _measure(params, workload, ours, theirs if workload in params.etcd_workloads else [], progress)
+            yield rows + ratio_rows(rows)
+    if "tpcc" in params.workloads:
+        rows = _measure_tpcc(params, progress)
+        yield rows + ratio_rows(rows)
 
 
-def _measure_argosy(params: ScalingParams, nodes: int, progress: ProgressFn) -> list[ResultRow]:
-    layout, rows = params.layout(nodes), []
+@contextmanager
+def _cluster(params: ScalingParams, nodes: int, progress: ProgressFn) -> Iterator[ProcessCluster]:
+    layout = params.layout(nodes)
     progress(f"scaling: starting {nodes} nodes with {layout.ranges} ranges")
     with ProcessCluster() as cluster:
         cluster.start(1, CLUSTER_SETTINGS)
@@ -60,53 +69,91 @@ def _measure_argosy(params: ScalingParams, nodes: int, progress: ProgressFn) -> 
         for _ in range(nodes - 1):
             cluster.add_node()
         cluster.wait_healthy(nodes)
-        for workload in params.workloads:
-            spread_evenly(cluster, layout.ranges)  # An election during the previous workload may have moved a leader.
-            load_rows(cluster, workload, layout)
-            inflight = params.total_inflight(workload, nodes)
-            spec = LoadSpec("library", workload, cluster.address(), inflight, layout.ranges, seed=params.seed)
-            if workload in WIRE_WORKLOADS:
-                spec = with_routes(cluster, spec, layout.ranges)
-            rows.append(_measure_capped(cluster, spec, params, progress))
-            leaders = Counter(cluster.leaders())
-            by_address = {each.address: leaders[each.node] for each in cluster.nodes()}
-            rows[-1]["leaders_per_node"] = [by_address[address] for address in cluster.addresses]
-            verify_rows(cluster, workload, layout)
-    return rows
+        yield cluster
 
 
-def _measure_capped(
-    cluster: ProcessCluster | etcd.EtcdCluster, spec: LoadSpec, params: ScalingParams, progress: ProgressFn
-) -> ResultRow:
-    pids = [process.pid for process in cluster.processes]
-    label = f"scaling: {spec.workload} on {len(pids)} {'etcd members' if spec.client == 'etcd' else 'nodes'}"
-    with steady_load(spec, params.processes, pids) as load, CpuCap(params.share, cluster.processes):
-        samples = sample_runs(load, params, label, progress)
-    return result_row(spec, len(pids), params.share, samples)
+@contextmanager
+def _etcd_cluster(params: ScalingParams, members: int, progress: ProgressFn) -> Iterator[etcd.EtcdCluster]:
+    progress(f"scaling: starting {members} etcd members")
+    with etcd.EtcdCluster(members, ETCD_ENVIRONMENT, probes=0) as cluster:
+        asyncio.run(_load_etcd(cluster.addresses[0], Gets(params.layout(members), Random(0)).initial_rows()))
+        yield cluster
 
 
-def _measure_etcd(params: ScalingParams, members: int, progress: ProgressFn) -> list[ResultRow]:
-    """Measure etcd with Argosy's keys, and keep the better of two concurrencies.
+def _measure(
+    params: ScalingParams, workload: str, ours: Sequence[ProcessCluster], theirs: Sequence[etcd.EtcdCluster],
+    progress: ProgressFn,
+) -> list[ResultRow]:  # fmt: skip
+    progress(f"scaling: loading the rows for {workload}")
+    trials = [_trial(params, workload, cluster) for cluster in ours]
+    etcd_trials = [_etcd_trials(params, workload, cluster) for cluster in theirs]
+    every_trial = trials + [each for pair in etcd_trials for each in pair]
+    alternate(every_trial, params.runs, progress, params.share, params.processes)
+    rows = []
+    for cluster, trial in zip(ours, trials, strict=True):
+        leaders = Counter(cluster.leaders())
+        by_address = {each.address: leaders[each.node] for each in cluster.nodes()}
+        rows.append(_row(params, trial) | {"leaders_per_node": [by_address[each] for each in cluster.addresses]})
+        verify_rows(cluster, workload, params.layout(len(cluster.addresses)))
+    return rows + [_better_row([_row(params, each) for each in pair]) for pair in etcd_trials]
+
+
+def _row(params: ScalingParams, trial: Trial) -> ResultRow:
+    return result_row(trial.spec, len(trial.servers), params.share, trial.samples)
+
+
+def _trial(params: ScalingParams, workload: str, cluster: ProcessCluster) -> Trial:
+    nodes = len(cluster.processes)
+    layout, inflight = params.layout(nodes), params.total_inflight(workload, nodes)
+    spread_evenly(cluster, layout.ranges)
+    load_rows(cluster, workload, layout)
+    spec = LoadSpec("library", workload, cluster.address(), inflight, layout.ranges, seed=params.seed)
+    label = f"scaling: {workload} on {nodes} nodes"
+    return Trial(label, cluster.processes, spec, params.seconds, partial(_prepare, cluster))
+
+
+def _prepare(cluster: ProcessCluster, spec: LoadSpec) -> LoadSpec:
+    spread_evenly(cluster, spec.ranges)  # An election during the previous run may have moved a leader.
+    return with_routes(cluster, spec, spec.ranges) if spec.workload in WIRE_WORKLOADS else spec
+
+
+def _etcd_trials(params: ScalingParams, workload: str, cluster: etcd.EtcdCluster) -> list[Trial]:
+    """Return a trial with Argosy's keys for each of two concurrencies. Each is half as long as Argosy's.
 
     The requests go to all members. That is faster than using only the leader, because the members share the gRPC work.
     """
-    layout, rows = params.layout(members), []
-    params = replace(params, seconds=max(params.seconds / 2, min(params.seconds, 1.0)))  # There are two trials.
-    progress(f"scaling: starting {members} etcd members")
-    with etcd.EtcdCluster(members, ETCD_ENVIRONMENT, probes=ETCD_PROBES) as cluster:
-        asyncio.run(_load_etcd(cluster.leader_address, Gets(layout, Random(0)).initial_rows()))
-        for workload in (each for each in params.workloads if each in params.etcd_workloads):
-            trials = []
-            for divisor in ETCD_INFLIGHT_DIVISORS:
-                inflight = max(1, params.inflight // divisor) * members
-                spec = LoadSpec(
-                    "etcd", workload, ",".join(cluster.addresses), inflight, layout.ranges, seed=params.seed
-                )
-                trials.append(_measure_capped(cluster, spec, params, progress))
-            rates = {str(row["shape"]["inflight"]): row["per_second"] for row in trials}
-            best = max(trials, key=lambda row: row["per_second"])
-            best["best_inflight"] = best["shape"].pop("inflight")
-            rows.append(best | {"per_second_by_inflight": rates})
+    members, seconds = len(cluster.processes), max(params.seconds / 2, min(params.seconds, 1.0))
+    ranges, addresses = params.layout(members).ranges, ",".join(cluster.addresses)
+    specs = (
+        LoadSpec("etcd", workload, addresses, max(1, params.inflight // divisor) * members, ranges, seed=params.seed)
+        for divisor in ETCD_INFLIGHT_DIVISORS
+    )
+    return [Trial(f"scaling: {workload} on {members} etcd members", cluster.processes, each, seconds) for each in specs]
+
+
+def _better_row(rows: Sequence[ResultRow]) -> ResultRow:
+    rates = {str(row["shape"]["inflight"]): row["per_second"] for row in rows}
+    best = max(rows, key=lambda row: row["per_second"])
+    best["best_inflight"] = best["shape"].pop("inflight")
+    return best | {"per_second_by_inflight": rates}
+
+
+def _measure_tpcc(params: ScalingParams, progress: ProgressFn) -> list[ResultRow]:
+    """Measure TPC-C at READ COMMITTED. A node's gateway is its child process, so it counts against the node's share."""
+    rows = []
+    with ExitStack() as stack:
+        databases = [
+            stack.enter_context(argosy_database(TpccShape(), nodes, params.seed, progress))
+            for nodes in params.tpcc_sizes
+        ]
+        trials = [each.trial("read committed", TPCC_SECONDS_FACTOR * params.seconds, params.seed) for each in databases]
+        alternate(trials, params.runs, progress, params.share, params.processes)
+        for database, trial in zip(databases, trials, strict=True):
+            database.verify(progress)
+            row = _row(params, trial)
+            del row["shape"]["ranges"], row["shape"]["inflight"]
+            row["shape"] |= database.shape_of(trial)
+            rows.append(row | outcomes(trial, row["per_second"]))
     return rows
 
 
@@ -139,6 +186,9 @@ def ratio_rows(rows: Sequence[ResultRow]) -> list[ResultRow]:
 
 
 def _ratio(name: str, over: ResultRow, under: ResultRow) -> ResultRow:
+    """Return the ratio of two means, with the lowest and the highest ratio within a round."""
     row: ResultRow = {"ratio": name, "operation": over["operation"], "shape": {"share": over["shape"]["share"]}}
-    ratio, lowest, highest = unpaired_ratio("per_second", over, under)
-    return row | {"per_second": ratio, "per_second_min": lowest, "per_second_max": highest}
+    pairs = zip(over["runs"]["per_second"], under["runs"]["per_second"], strict=True)
+    ratios = [round(one / other, 2) for one, other in pairs]
+    row["per_second"] = round(over["per_second"] / under["per_second"], 2)
+    return row | {"per_second_min": min(ratios), "per_second_max": max(ratios), "runs": {"per_second": ratios}}

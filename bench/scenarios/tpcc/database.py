@@ -113,7 +113,7 @@ def argosy_database(shape: TpccShape, nodes: int, seed: int, progress: ProgressF
         database = TpccDatabase(f"{nodes} nodes", cluster.urls, cluster.processes, shape, nodes)
         database.create()
         progress(f"tpcc: dividing the tables among {nodes} nodes")
-        place_by_warehouse(cluster, nodes, database.size)
+        place_by_warehouse(cluster, nodes, database.size, progress)
         database.urls = cluster.urls
         database.fill(seed, progress)
         yield database

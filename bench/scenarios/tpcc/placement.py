@@ -1,27 +1,31 @@
 """Divides TPC-C's tables by warehouse, so that each node leads the ranges of the warehouses that its gateway serves.
 
-The items are divided evenly by id. The two nodes that follow a range's leader hold its other replicas. The counts are
-then even, so the scheduler leaves this placement alone.
+The items are divided evenly by id. The two nodes that follow a range's leader should hold its other replicas. The
+counts are then even, so the scheduler leaves this placement alone. Until then it makes moves of its own, and mostly of
+followers. Only the leaders must therefore end in their places.
 """
 
-import time
 from collections.abc import Mapping, Sequence
+from itertools import count
 
 from argosy.bench.harness.cluster import SETTLE_POLL_SECONDS, SETTLE_SECONDS_MAX, ProcessCluster, wait_for
+from argosy.bench.results.console import ProgressFn
 from argosy.bench.scenarios.pgbench.cluster import PostgresCluster
 from argosy.bench.workloads.tpcc.rules import Size
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, MoveLeader, MoveReplica, RangeStatus
+from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS
 from argosy.sql.storage.catalog import all_tables
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, index_prefix
 from argosy.txn.client.database import KvDatabase
 
 REPLICAS = 3
+FOLLOWER_ROUNDS = 6  # The followers are moved only in this many rounds of moves.
 
 
-def place_by_warehouse(cluster: PostgresCluster, nodes: int, size: Size) -> None:
+def place_by_warehouse(cluster: PostgresCluster, nodes: int, size: Size, progress: ProgressFn) -> None:
     """Split the empty tables of a cluster of one node, add the other nodes, and move the ranges to their places."""
     tables: list[Table] = []
 
@@ -35,35 +39,39 @@ def place_by_warehouse(cluster: PostgresCluster, nodes: int, size: Size) -> None
     ids = {each.address: each.node for each in cluster.nodes()}
     ring = [ids[address] for address in cluster.addresses]
 
-    def is_placed() -> bool:
-        moves = [next_move(each, owners.get(each.descriptor.start[1:], 0), ring) for each in cluster.ranges()]
-        _request_all(cluster, [each for each in moves if each is not None])
-        time.sleep(SETTLE_POLL_SECONDS)
-        return not any(moves) and not cluster.request(GetClusterStatus()).active_operators
+    rounds = count()
 
-    wait_for("the ranges to reach their nodes", is_placed, 2 * SETTLE_SECONDS_MAX)
+    def is_placed() -> bool:
+        replicas = min(REPLICAS, (nodes - 1) | 1) if next(rounds) < FOLLOWER_ROUNDS else 1
+        moves = [next_move(each, owners.get(each.descriptor.start[1:], 0), ring, replicas) for each in cluster.ranges()]
+        remaining = [each for each in moves if each is not None]
+        progress(f"tpcc: moving {len(remaining)} of {len(moves)} ranges to their places on {nodes} nodes")
+        _request_all(cluster, remaining)
+        return not remaining and not cluster.request(GetClusterStatus()).active_operators
+
+    wait_for(
+        "the ranges to reach their nodes", is_placed, 3 * SETTLE_SECONDS_MAX, COOLDOWN_SECONDS + SETTLE_POLL_SECONDS
+    )
 
 
 def range_owners(tables: Sequence[Table], nodes: int, size: Size) -> Mapping[bytes, int]:
     """Return the first key of each range, with the position of its leader among the nodes."""
     owners = {}
     for table in tables:
-        count = size.items if table.name == "item" else size.warehouses
+        last = size.items if table.name == "item" else size.warehouses
         for index_id in (PRIMARY_INDEX_ID, *(each.id for each in table.indexes)):
             for position in range(nodes):
-                owners[index_prefix(table.storage_id, index_id) + encode_value(position * count // nodes + 1)] = (
-                    position
-                )
+                owners[index_prefix(table.storage_id, index_id) + encode_value(position * last // nodes + 1)] = position
     return owners
 
 
-def next_move(status: RangeStatus, owner: int, ring: Sequence[int]) -> MoveReplica | MoveLeader | None:
-    """Return the next step towards a range's place, or None if it is there."""
-    wanted = [ring[(owner + offset) % len(ring)] for offset in range(min(REPLICAS, (len(ring) - 1) | 1))]
+def next_move(status: RangeStatus, owner: int, ring: Sequence[int], replicas: int) -> MoveReplica | MoveLeader | None:
+    """Return the next step that brings a range to `replicas` nodes from its owner on, or None if it is there."""
+    wanted = [ring[(owner + offset) % len(ring)] for offset in range(replicas)]
     group_id, voters = status.descriptor.group_id, {each.node for each in status.descriptor.replicas if each.is_voter}
-    missing, surplus = [node for node in wanted if node not in voters], sorted(voters.difference(wanted))
+    missing, surplus = [node for node in wanted if node not in voters], voters.difference(wanted)
     if missing and surplus:
-        return MoveReplica(group_id, surplus[0], missing[0])
+        return MoveReplica(group_id, min(surplus), missing[0])
     return MoveLeader(group_id, wanted[0]) if missing or status.leader != wanted[0] else None
 
 

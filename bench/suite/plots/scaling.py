@@ -6,9 +6,17 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
 from argosy.bench.results.statistics import ResultRow
-from argosy.bench.suite.plots.style import COLOURS, DARK, LIGHT, MIDDLE, format_number, new_figure, set_labels
+from argosy.bench.suite.plots.style import COLOURS, DARK, HEIGHT, LIGHT, MIDDLE, format_number, new_figure, set_labels
 
-WORKLOAD_TITLES = {"put": "Puts", "get": "Gets", "transfer": "Transfers", "ycsb-A": "YCSB A"}
+WORKLOAD_TITLES = {
+    "put": "Puts per second",
+    "get": "Gets per second",
+    "transfer": "Transfers per second",
+    "ycsb-A": "YCSB A operations per second",
+    "tpcc": "Transactions per second\n(derived from TPC-C; not an official result)",
+}
+PANELS_PER_ROW = 3
+ROW_HEIGHT = 3.3  # inches
 PEER_LABELS = {"argosy": "Argosy, 3 replicas per range", "etcd": "etcd, a replica on every member"}
 
 
@@ -16,18 +24,22 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
     """Plot the throughput of each workload by cluster size, for Argosy and etcd."""
     measured = [row for row in rows if "peer" in row]
     operations = list(dict.fromkeys(row["operation"] for row in measured))
-    figure, panels = new_figure(len(operations))
+    figure, panels = new_figure(
+        len(operations), ROW_HEIGHT if len(operations) > PANELS_PER_ROW else HEIGHT, PANELS_PER_ROW
+    )
     for axes, operation in zip(panels, operations, strict=True):
         for peer, label in PEER_LABELS.items():
             series = [row for row in measured if (row["operation"], row["peer"]) == (operation, peer)]
             if series:
                 _draw_series(axes, sorted(series, key=lambda row: row["shape"]["nodes"]), label)
-        set_labels(axes, f"{WORKLOAD_TITLES[operation.removeprefix('scaling-')]} per second", "nodes")
-        axes.set_xticks(sorted({row["shape"]["nodes"] for row in measured}))
+        set_labels(axes, WORKLOAD_TITLES[operation.removeprefix("scaling-")], "nodes")
+        axes.set_xticks(sorted({row["shape"]["nodes"] for row in measured if row["operation"] == operation}))
         axes.margins(x=0.12, y=0.12)
         axes.set_ylim(0)
         axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
-    figure.suptitle(f"Throughput with {measured[0]['shape']['share']:g} of a core per node", fontsize=11)
+    share, runs = measured[0]["shape"]["share"], len(measured[0]["runs"]["per_second"])
+    title = f"Throughput with {share:g} of a core per node: the mean and the spread of {runs} alternating runs"
+    figure.suptitle(title, fontsize=11)
     legend = {label: handle for axes in panels for handle, label in zip(*axes.get_legend_handles_labels(), strict=True)}
     figure.legend(legend.values(), legend, loc="outside lower center", ncols=len(legend), fontsize=9, frameon=False)
     return figure
@@ -39,8 +51,10 @@ def _draw_series(axes: Axes, rows: Sequence[ResultRow], label: str) -> None:
     sizes, rates = [row["shape"]["nodes"] for row in rows], [row["per_second"] for row in rows]
     axes.plot(sizes, rates, marker="o", markersize=5, color=colour, label=label)
     lows, highs = ([row[name] for row in rows] for name in ("per_second_min", "per_second_max"))
-    axes.vlines(sizes, lows, highs, colour, alpha=0.35, linewidth=3)
+    axes.fill_between(sizes, lows, highs, color=colour, alpha=0.15, linewidth=0)
     for size, rate, row in zip(sizes, rates, rows, strict=True):
+        runs = row["runs"]["per_second"]
+        axes.scatter([size] * len(runs), runs, s=7, color=colour, alpha=0.6, linewidths=0)
         offset = (-11, 6) if is_ours and size > 1 else (0, 7) if is_ours else (5, -13)
         axes.annotate(
             format_number(rate), (size, rate), offset, textcoords="offset points", ha="center", fontsize=8, color=colour

@@ -22,10 +22,17 @@ def to_png(figure: Figure) -> bytes:
     return out.getvalue()
 
 
-def new_figure(panels: int, height: float = HEIGHT, **subplot_options: Any) -> tuple[Figure, Sequence[Axes]]:
-    """Return a figure with `panels` axes side by side."""
-    figure = Figure(figsize=(WIDTH, height), dpi=DPI, layout="constrained")
-    axes = figure.subplots(1, panels, squeeze=False, **subplot_options)[0]
+def new_figure(
+    panels: int, height: float = HEIGHT, per_row: int = 0, **subplot_options: Any
+) -> tuple[Figure, Sequence[Axes]]:
+    """Return a figure with `panels` axes side by side. With `per_row`, they wrap into rows that are `height` high."""
+    columns = min(panels, per_row or panels)
+    rows = -(-panels // columns)
+    figure = Figure(figsize=(WIDTH, rows * height), dpi=DPI, layout="constrained")
+    grid = list(figure.subplots(rows, columns, squeeze=False, **subplot_options).flat)
+    for unused in grid[panels:]:
+        unused.remove()
+    axes = grid[:panels]
     for each in axes:
         each.spines[["top", "right"]].set_visible(False)
         each.grid(axis="y", color="#e3e6e8", linewidth=0.8)

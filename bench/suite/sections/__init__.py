@@ -24,6 +24,8 @@ SECTION_MODULES = {
     "sql": "embedded",
     "failover": "resilience",
     "idle": "key_value",
+    "tpcc": "postgres",
+    "sql-bulk": "postgres",
     "elasticity": "scaling",
     "simulated": "scaling",
     "scale": "scaling",

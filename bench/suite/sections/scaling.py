@@ -1,8 +1,10 @@
 """Sections on throughput and cost by cluster size."""
 
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
+from argosy.bench.harness.postgres import unmet_requirement
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.scenarios.scaling import elasticity, request_cost, throughput
 from argosy.bench.scenarios.scaling.measurement import ScalingParams
@@ -20,11 +22,15 @@ from argosy.bench.suite.section import (
 )
 
 SHORT_SCALING = ScalingParams(workloads=("put", "get"), etcd_workloads=("put",), seconds=1.0)
+FULL_SCALING = ScalingParams(workloads=(*ScalingParams().workloads, "tpcc"), runs=5)
 
 
 def _run_scaling(params: ScalingParams, seed: int, progress: ProgressFn) -> RowBatches:
     params = replace(params, seed=seed, etcd_sizes=params.etcd_sizes if available_baseline() else ())
-    yield from single_row_batches(throughput.run(params, progress))
+    if unmet_requirement(with_server=False):
+        params = replace(params, workloads=tuple(each for each in params.workloads if each != "tpcc"))
+    with closing(throughput.run(params, progress)) as batches:
+        yield from batches
 
 
 def _run_elasticity(seed: int, progress: ProgressFn) -> RowBatches:
@@ -50,8 +56,9 @@ SECTIONS = (
             "used that up. A larger cluster therefore has more CPU, as it would on more machines. Each node adds two "
             "ranges with three replicas, and the same number of requests in flight. Replicas and leaders are spread "
             "evenly. Puts and gets use one connection per range, and the other workloads the client library. "
-            "Throughput is the mean of consecutive runs. A short run measures only puts and gets; "
-            "make bench-full adds transfers between two ranges, and YCSB A.",
+            "The sizes take turns in several rounds. A line joins the means, each dot is one run, and the band spans "
+            "the slowest and the fastest. A short run measures only puts and gets; make bench-full adds transfers "
+            "between two ranges, YCSB A, and a workload that is derived from TPC-C and gives no official result.",
             "etcd has the same cap, keys and values. Its requests go to all members, and the better of two "
             "concurrencies counts. It is one Raft group, so every member stores every write: seven members keep seven "
             "copies and survive three failures, while Argosy keeps three copies and a range survives one. The section "
@@ -65,11 +72,11 @@ SECTIONS = (
         | {"p50_us": "p50 µs", "share": "share allowed", "share_used": "share used, by node"}
         | CLIENT_COLUMNS
         | {"failed": "failed", "limit": "bottleneck"},
-        5.0,  # It runs in any case, and a time limit keeps the sizes that it has finished.
+        5.0,  # It runs in any case, and a time limit keeps the workloads that it has finished.
         partial(_run_scaling, SHORT_SCALING),
         "scaling",
         baselines=("etcd",),
-        full_run=partial(_run_scaling, ScalingParams()),
+        full_run=partial(_run_scaling, FULL_SCALING),
     ),
     Section(
         "elasticity",

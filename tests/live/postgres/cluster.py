@@ -16,6 +16,10 @@ class DefaultsCluster(GatewayCluster):
     def url(self, slot=1, database="argosy"):
         return f"postgresql://argosy@127.0.0.1:{self.ports[slot]}/{database}"
 
+    @property
+    def urls(self):
+        return [self.url(slot) for slot in self.ports]
+
     def connect(self, slot=1, database="argosy", **options):
         """Return a connection in autocommit mode. It waits for a gateway that is still starting."""
         return psycopg.connect(self.url(slot, database), autocommit=True, **options)

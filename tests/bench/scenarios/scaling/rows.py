@@ -18,7 +18,7 @@ def scaling_rows() -> list[dict]:
         for nodes in (1, 3, 7, 9)
         for workload in ("put", "transfer")
     ]
-    rows += [measured_row("etcd", "put", members, [1_400.0]) for members in (3, 7)]
+    rows += [measured_row("etcd", "put", members, [1_500.0, 1_300.0]) for members in (3, 7)]
     return rows + ratio_rows(rows)
 
 

@@ -1,0 +1,16 @@
+"""The startup benchmark, against this same release."""
+
+import sys
+
+import pytest
+
+from argosy.bench.scenarios.local import startup
+
+
+@pytest.mark.long
+def test_both_programs_are_compared_with_the_baseline():
+    rows = list(startup.run(1, sys.executable, lambda text: None))
+    assert [(row["operation"], row.get("peer") or row["ratio"]) for row in rows] == [
+        (operation, name) for operation in startup.PROGRAMS for name in ("argosy", "baseline", "argosy/baseline")
+    ]
+    assert all(row["seconds"] > 0 and row["cpu_seconds"] > 0 for row in rows)

@@ -316,3 +316,9 @@ class Tag:
     LOCKS_LISTED: Final = 583
     REPORT_WAIT: Final = 584
     DEADLOCKED: Final = 585
+    LOCK_AND_READ: Final = 586
+    LOCKED_AND_READ: Final = 587
+
+    # txn/requests/pin.py
+    PIN_KEY: Final = 588
+    PIN: Final = 589

@@ -17,6 +17,8 @@ READ_KEYS_MAX: Final = 4_096  # keys in one request
 # A reply may exceed this many bytes of values by one value. Two values are always returned together.
 READ_BYTES_MAX: Final = 4 << 20
 
+# A pin lasts for this many timestamps (rule R5). A later release may raise the number only under a new request.
+PIN_TIMESTAMPS: Final = 60_000
 TS_CACHE_KEYS_MAX: Final = 65_536  # keys in each of the two generations of the timestamp cache
 TS_CACHE_SPANS_MAX: Final = 2_048  # span boundaries in the timestamp cache
 

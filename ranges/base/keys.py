@@ -21,6 +21,10 @@ ETCD_SPACE: Final = b"\x40"
 LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
 POSTGRES_DEFAULTS: Final = SQL_SPACE + b"\x20\x21\x15"  # the setting `--postgres-defaults`
 POSTGRES_DEFAULTS_ON: Final = b""  # the value of that key while the setting is on
+# The keys that can be pinned (rule R5) lie in SQL's catalog, and end like the version of each of its databases.
+PINNABLE_START: Final = SQL_SPACE + b"\x20"
+PINNABLE_END: Final = SQL_SPACE + b"\x21"
+_PINNABLE_SUFFIX: Final = b"\x20\x20"
 # The display names of the key spaces.
 SPACE_NAMES: Final = {
     SYSTEM_SPACE[0]: "system",
@@ -69,6 +73,11 @@ def decode_key(prefix: bytes) -> bytes:
 def encoded_key_end(prefix: bytes) -> bytes:
     """Return a bound that is above every row with this prefix, and at or below every later prefix."""
     return prefix[:-1] + b"\x02"
+
+
+def is_pinnable(key: bytes) -> bool:
+    """Return whether a reader may pin a range key."""
+    return key.startswith(PINNABLE_START) and key.endswith(_PINNABLE_SUFFIX)
 
 
 def is_valid_key(key: bytes) -> bool:

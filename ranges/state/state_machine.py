@@ -29,14 +29,16 @@ from argosy.ranges.base.config import (
     COMMAND_WORK,
     IN_FLIGHT_WAIT_SECONDS,
     INTENT_WAIT_SECONDS,
+    PIN_TIMESTAMPS,
     REQUEST_WORK,
     ROW_WORK,
     SIZE_PERSIST_STEP_BYTES,
     TIMESTAMP_RETRY_SECONDS,
 )
 from argosy.ranges.base.descriptor import RangeDescriptor, replica_descriptors
-from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest, LoadDivision, LoadSplitKeyFinder, SplitKeyFinder
@@ -118,7 +120,7 @@ class RangeStateMachine:
 
     __slots__ = (
         "_background_tasks",
-        "_get_timestamp",
+        "_get_timestamps",
         "_load_finder",
         "_persisted_size",
         "_resolve_intent",
@@ -152,7 +154,7 @@ class RangeStateMachine:
         view: StateView,
         machine_state: bytes,
         resolve_intent: Callable[[Intent], Coro[None]],
-        get_timestamp: Callable[[], Coro[int | None]],
+        get_timestamps: Callable[[int], Coro[int | None]],
         leader_observer: LeaderObserver = NO_OBSERVER,
     ) -> None:
         self.group_id = group_id
@@ -161,7 +163,7 @@ class RangeStateMachine:
         self.leader_observer = leader_observer
         self.configuration = EMPTY_CONFIGURATION
         self._resolve_intent = resolve_intent
-        self._get_timestamp = get_timestamp
+        self._get_timestamps = get_timestamps
         self._background_tasks: Sequence[Coro[Any]] = ()
         # The requests received as leader, the keys that they scanned, and the work that they cause on every replica.
         self.request_count = self.keys_read = self.command_work = 0
@@ -195,6 +197,7 @@ class RangeStateMachine:
         self.mvcc.forget_spans()
         self.detach_observer()
         if self.leader_state is not None:
+            self.leader_state.may_have_pins = True
             self.leader_observer.on_lead(self)
 
     def detach_observer(self) -> None:
@@ -310,7 +313,7 @@ class RangeStateMachine:
         That timestamp is above every read that an earlier leader served.
         """
         while self.leader_state is leader_state and not leader_state.writes_enabled:
-            ts = yield from self._get_timestamp()
+            ts = yield from self._get_timestamps(1)
             if ts is None:
                 yield Sleep(TIMESTAMP_RETRY_SECONDS)
             else:
@@ -373,6 +376,22 @@ class RangeStateMachine:
     def wait_for_write(self, key: bytes) -> Wait:
         """Park the request until an in-flight write of the key has been applied (rule R1)."""
         return self._wait(("key", key), None, IN_FLIGHT_WAIT_SECONDS)
+
+    def wait_for_pins(self) -> Wait:
+        """Park a write until the pins on the range's keys have ended (rule R5)."""
+        return Wait(("pins", self.group_id), self._end_pins(self.active_leader_state))
+
+    def _end_pins(self, leader_state: RangeLeaderState) -> Coro[None]:
+        """Move the oracle past all pins, and record a read of the keys that could have one."""
+        range_version = self.range_version
+        leader_state.unpinning += 1
+        first_ts = yield from self._get_timestamps(PIN_TIMESTAMPS + 1)
+        leader_state.unpinning -= 1
+        if first_ts is None:
+            yield Sleep(TIMESTAMP_RETRY_SECONDS)
+        elif range_version == self.range_version:
+            leader_state.record_span_read(PINNABLE_START, PINNABLE_END, first_ts + PIN_TIMESTAMPS * TIMESTAMP_STEP)
+            leader_state.may_have_pins = False
 
     def _wait(self, token: tuple[Any, ...], coroutine: Coro[Any] | None, timeout: float) -> Wait:
         self.active_leader_state.parked[token] = None

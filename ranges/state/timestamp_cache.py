@@ -9,6 +9,7 @@ from bisect import bisect_left, bisect_right
 from typing import Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
+from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, is_pinnable
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.observer import WriteGate
 
@@ -94,6 +95,8 @@ class RangeLeaderState:
       applied.
     - No write is admitted until the low-water mark is initialized and `writes_enabled` is set (rule L2).
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
+    - `may_have_pins` is false only if the timestamp cache is above every pin on the range's keys, including those of
+      earlier leaders. No pin is granted while the count of `unpinning` coroutines is above zero (rule R5).
     - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
     - `ttl_leases` holds the deadlines of the TTL leases in the range (`txn/leases/table.py`), or None.
     - `write_gate` is None until a lock or a turn is requested in the range (`txn/contention/range_gate.py`).
@@ -106,11 +109,13 @@ class RangeLeaderState:
         "_spans",
         "in_flight",
         "low_water_mark",
+        "may_have_pins",
         "merge_entries_in_flight",
         "parked",
         "previous_term",
         "term",
         "ttl_leases",
+        "unpinning",
         "write_gate",
         "write_pauses",
         "writes_enabled",
@@ -121,6 +126,7 @@ class RangeLeaderState:
         self.low_water_mark = 0
         self.merge_entries_in_flight = 0
         self.writes_enabled = False
+        self.may_have_pins, self.unpinning = True, 0
         self.ttl_leases: object = None
         self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry
@@ -178,8 +184,10 @@ class RangeLeaderState:
         """Return the lowest timestamp at which a transaction may write the key.
 
         It is at least `min_commit_ts`, and above all reads, all in-flight writes and the newest version, `latest_ts`.
-        Returns 0 if the logical part is exhausted, in which case the reply is `TimestampPushed`.
+        Returns 0 if the logical part is exhausted, or if the key may be pinned.
         """
+        if self.is_pinned(key):
+            return 0
         max_ts = self.max_read_ts(key)
         if max_ts == start_ts:
             max_ts = 0  # only this transaction reads at its start_ts, and it may commit there
@@ -192,9 +200,17 @@ class RangeLeaderState:
             return min_commit_ts
         return 0 if max_ts & LOGICAL_MAX == LOGICAL_MAX else max_ts + 1
 
+    def is_pinned(self, key: bytes) -> bool:
+        """Return whether a reader may rely on the key's value at timestamps that the oracle has not issued yet."""
+        return self.may_have_pins and is_pinnable(key)
+
     def keys_in_use(self, keys: list[bytes], ts: int, start_ts: int) -> set[bytes]:
-        """Return those ascending `keys` that have an in-flight write, or another's cache entry at or above `ts`."""
+        """Return those ascending `keys` with a pin, an in-flight write, or another's cache entry at or above `ts`."""
         in_use = set(filter(self.in_flight.__contains__, keys))
+        if self.may_have_pins:
+            in_use.update(
+                filter(is_pinnable, keys[bisect_left(keys, PINNABLE_START) : bisect_left(keys, PINNABLE_END)])
+            )
         for reads in (self._recent, self._older):
             in_use.update([key for key in filter(reads.__contains__, keys) if ts <= reads[key] != start_ts])
         if self._spans is not None:

@@ -10,6 +10,7 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.join import build_join
+from argosy.sql.executor.locks import ROW_MODES
 from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
 from argosy.sql.executor.operators import (
     ExecutionContext,
@@ -58,6 +59,7 @@ class Executable:
     - `column_types` describes the result columns.
     - `point_span` computes the key that is read first, if the plan starts with a single key of a table or index.
     - `point_plan` is set if the whole query is a read of one row by key.
+    - `first_lock` holds the table and the mode if the statement locks the row at `point_span` whenever that exists.
     """
 
     prepared: plan.PreparedPlan
@@ -69,6 +71,13 @@ class Executable:
     column_types: tuple[TypeInfo, ...] = ()
     point_span: SpanEvaluator | None = None
     point_plan: PointPlan | None = None
+    first_lock: tuple[Table, int] | None = None
+
+    @property
+    def reads_before_effects(self) -> bool:
+        """Whether a run that its first read ends has done nothing. A value of a sequence would be lost, for example."""
+        writers = (self.writer is not None and self.writer.draws_values) or any(each.writer for each in self.init_plans)
+        return not (writers or self.prepared.uses_session)
 
     def first_key(self, params: Row) -> bytes | None:
         """Return the key that the plan reads first, if the parameters determine it."""
@@ -177,10 +186,12 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
             column_types=_type_infos(root.fields),
             point_span=point_span,
             point_plan=point_plan,
+            first_lock=_first_lock(root),
         )
     column_types = () if root.returning is None else _type_infos(root.returning.expressions)
+    writer, lock = WriteExecutor(root), _first_lock(root)
     return Executable(
-        prepared, factory, init_plans, WriteExecutor(root), column_types=column_types, point_span=point_span
+        prepared, factory, init_plans, writer, column_types=column_types, point_span=point_span, first_lock=lock
     )
 
 
@@ -199,6 +210,23 @@ def _point_span(node: plan.Root) -> SpanEvaluator | None:
     while not isinstance(node, plan.Leaf | plan.Binary):
         node = node.source
     return SpanEvaluator(node) if isinstance(node, plan.Scan) and node.is_point and node.span.is_single else None
+
+
+def _first_lock(node: plan.Root) -> tuple[Table, int] | None:
+    """Return the table and the mode if the plan locks every row that it reads from a table, and waits for it."""
+    while isinstance(node, plan.Project):
+        node = node.source
+    if isinstance(node, plan.Update | plan.Delete):
+        mode = ROW_MODES["update" if isinstance(node, plan.Delete) else "no key update"]
+    elif isinstance(node, plan.Lock) and node.limit is None and [each.policy for each in node.targets] == ["wait"]:
+        mode = ROW_MODES[node.targets[0].mode]
+    else:
+        return None
+    scan = node.source
+    while isinstance(scan, plan.Project):
+        scan = scan.source
+    is_plain = isinstance(scan, plan.Scan) and scan.index.is_primary and scan.condition is None
+    return (scan.table, mode) if isinstance(scan, plan.Scan) and is_plain and mode != ROW_MODES["key share"] else None
 
 
 def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:

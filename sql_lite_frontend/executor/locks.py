@@ -6,11 +6,14 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.index_entries import is_key_too_long
 from argosy.sql.storage.key_encoding import ENUMS_PREFIX, SEQUENCES_PREFIX, TABLES_PREFIX, VIEWS_PREFIX, table_lock_key
 from argosy.sql.storage.unpublished.transaction import as_loading, published
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks.held import Acquired, locks_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention import modes
+from argosy.txn.protocol.config import PINS_VERSION
 
 ROW_MODES: Final = {
     "key share": modes.KEY_SHARE,
@@ -66,6 +69,14 @@ def lock_current(
     if acquired.is_stale:
         raise StaleSnapshot
     return acquired
+
+
+def lock_and_read(transaction: KvTransaction, key: bytes, table: Table, mode: int) -> Coro[None]:
+    """Lock a row before the statement has a snapshot, so that it need not read the row or start again."""
+    if (yield from has_cluster_version(transaction.database, PINS_VERSION)) and not is_key_too_long(key):
+        yield from locks_of(transaction).acquire_early(
+            transaction.range_key(key), mode, transaction.range_key(table.prefix)
+        )
 
 
 def lock_storage(transaction: KvTransaction, table: Table, mode: int, wait: bool = True) -> Coro[Acquired]:

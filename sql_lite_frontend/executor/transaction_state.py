@@ -12,6 +12,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
 from argosy.sql.base.settings import TRANSACTION_SETTINGS, default_value, seconds_of
+from argosy.sql.executor.locks import StaleSnapshot
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.storage.catalog import Schema
@@ -186,9 +187,20 @@ class TransactionState:
         self._undo_actions: list[Callable[[], None]] = []
         self._write_memory: HeldMemory | None = None
 
-    def current_schema(self, prefetch_key: bytes | None = None) -> Coro[Schema]:
-        """Return the schema that the statement sees. `prefetch_key` may be read together with its version."""
-        return self.catalog.current(published(self.transaction), prefetch_key)
+    def current_schema(self) -> Coro[Schema]:
+        """Return the schema that the statement sees."""
+        return self.catalog.current(published(self.transaction))
+
+    def presume_schema(self, schema: Schema, until_ts: int) -> None:
+        """Use a `pinned_schema`. The statement's first read raises StaleSnapshot if the pin does not cover it."""
+        attempt = self.transaction.state
+
+        def confirm() -> None:
+            if attempt.start_ts > until_ts:
+                raise StaleSnapshot
+            self.catalog.confirm(schema, attempt)
+
+        attempt.on_snapshot = confirm
 
     def start_statement(self) -> None:
         """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""

@@ -67,6 +67,11 @@ class WriteExecutor:
         self._checks_later = any(each.deferral for each in root.table.indexes)
         self._retires_keys = isinstance(root, plan.Delete) and any(each.autoincrement for each in root.table.columns)
 
+    @property
+    def draws_values(self) -> bool:
+        """Whether the statement may take values from a counter."""
+        return bool(self.generated) or self._retires_keys
+
     def execute(
         self, source: Operator, execution: ExecutionContext, schema: Schema, state: TransactionState
     ) -> Coro[WriteResult]:

@@ -120,6 +120,8 @@ class WriteBuffer:
         for key, value in zip(keys_to_check, values, strict=True):
             if value is not None:
                 raise unique_violation(self._table, self.must_be_absent[key], self.puts[key])
+        if not transaction.start_ts:  # The snapshot must confirm the statement's schema before anything is written.
+            yield from transaction.ensure_start_ts()
         transaction.write_many(self.deletes | self.puts)
 
     def _lock(self, transaction: KvTransaction) -> Coro[None]:
@@ -255,7 +257,8 @@ class RowWriter:
         """Buffer the index entries of new rows."""
         for encoder, new, _ in self._indexes:
             index, entries = encoder.index, new(rows)
-            buffer.put_many(encoder.keys(entries), encoder.values(entries), index, must_be_absent=index.unique)
+            can_collide = index.unique and any(map(encoder.can_collide, entries))
+            buffer.put_many(encoder.keys(entries), encoder.values(entries), index, must_be_absent=can_collide)
             if index.deferral:
                 buffer.unchecked.setdefault(index, []).extend(encoder.unique_values(entries))
 

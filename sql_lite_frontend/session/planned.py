@@ -22,7 +22,7 @@ from argosy.sql.executor.builder import (
 )
 from argosy.sql.executor.bulk_insert import bulk_insert, is_bulk_insert
 from argosy.sql.executor.generation.session_functions import SessionCalls
-from argosy.sql.executor.locks import reading_at
+from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
@@ -56,12 +56,16 @@ Plans = list[tuple[Executable, WriteExecutor]]
 def execute_planned(
     parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
 ) -> Coro[Result]:
-    """Execute a statement, prefetching its likely first key together with the catalog version."""
-    transaction, schemas = state.transaction, engine.schemas
+    """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows."""
+    transaction = state.transaction
     cache_key = parsed.plan_key or (parsed.text, tuple(map(type, params)))
-    last_plan: Executable | None = schemas.latest.plans.get(cache_key)
-    prefetch_key = None if last_plan is None else last_plan.first_key(params)
-    schema = yield from state.current_schema(prefetch_key)
+    if not as_loading(transaction) and (pinned := state.catalog.pinned_schema(transaction.state)):
+        presumed: Executable | None = pinned[0].plans.get(cache_key)
+        if presumed is not None and presumed.reads_before_effects:
+            state.presume_schema(*pinned)
+            if (result := (yield from _run_presumed(presumed, params, pinned[0], state))) is not None:
+                return result
+    schema = yield from state.current_schema()
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.table_sizes and (yield from _is_outdated(compiled.prepared, state))):
         if parsed.only_version not in (None, schema.version):
@@ -76,13 +80,6 @@ def execute_planned(
             yield from require_postgres_version(engine)
         types = parsed.param_types or parameter_types(params)
         compiled = schema.cache_plan(cache_key, (yield from build_plan(parsed, parsed.statement, types, schema, state)))
-    if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
-        value = yield from transaction.get(prefetch_key)
-        return Result(
-            compiled.prepared.columns,
-            first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
-            column_types=compiled.column_types,
-        )
     if compiled.prepared.takes_locks:
         state.allow_row_locks()
     if type(parsed.statement) is ast.WithWrites:
@@ -97,6 +94,31 @@ def execute_planned(
     if compiled.prepared.uses_session:
         return (yield from SessionCalls(schema, state).run(partial(_run_to_end, compiled, params, schema, state)))
     return (yield from _run(compiled, params, schema, state))
+
+
+def _run_presumed(
+    compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState
+) -> Coro[Result | None]:
+    """Execute a plan before the snapshot has confirmed its schema. Returns None if the plan must be replaced.
+
+    Neither a result nor an error counts until the statement has a snapshot.
+    """
+    transaction, prepared, result = state.transaction, compiled.prepared, None
+    try:
+        if prepared.takes_locks:
+            state.allow_row_locks()
+        if compiled.first_lock and state.is_read_committed and (key := compiled.first_key(params)) is not None:
+            yield from lock_and_read(transaction, key, *compiled.first_lock)
+        if not (prepared.table_sizes and (yield from _is_outdated(prepared, state))):
+            result = yield from _run(compiled, params, schema, state)
+        if not transaction.start_ts:
+            yield from transaction.ensure_start_ts()
+    except SqlError:
+        yield from transaction.ensure_start_ts()
+        raise
+    finally:
+        transaction.state.on_snapshot = None
+    return result
 
 
 def build_plan(
@@ -124,6 +146,9 @@ def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionSt
 
 def _run(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState) -> Coro[Result]:
     """Execute a write, or a query up to its first batch."""
+    if compiled.point_plan is not None and (key := compiled.first_key(params)) is not None:
+        found = compiled.point_plan.decode_row(key, (yield from state.transaction.get(key)), params)
+        return Result(compiled.prepared.columns, first_batch=found, column_types=compiled.column_types)
     execution = yield from compiled.start(state.transaction, params, state.environment, state.workspace)
     source, columns = compiled.factory(execution), compiled.prepared.columns
     if compiled.writer is not None:
@@ -136,6 +161,7 @@ def _run(compiled: Executable, params: tuple[Any, ...], schema: Schema, state: T
     rows = yield from source.next()
     remaining = None if rows is None or source.exhausted else source
     if remaining is not None and state.is_read_committed:
+        yield from state.transaction.ensure_start_ts()
         remaining = _OnSnapshot(remaining, state.transaction)
     return Result(columns, first_batch=rows, source=remaining, column_types=compiled.column_types)
 

@@ -19,6 +19,7 @@ from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.sql.storage.table_sizes import TableSizes
 from argosy.sql.storage.unpublished.transaction import LoadLimits
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.reads.pinned import PinnedKey
 
 
 class EngineResources:
@@ -33,7 +34,7 @@ class EngineResources:
         self.now = now or router.now
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
         self.database_id = 0  # Only PostgreSQL connections use another database than the default one.
-        self.version_key = VERSION_KEY  # as it is stored
+        self.catalog_version = PinnedKey(self.database, SQL_SPACE + VERSION_KEY)
         self.schemas = SchemaCache()
         self.workspace = Workspace()
         self.table_sizes = TableSizes(self.now)

@@ -35,7 +35,6 @@ from argosy.sql.session.utility import execute_utility
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.settings import execute_setting
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
-from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.key_names import describe_key
 from argosy.sql.storage.unpublished.transaction import as_loading, published
@@ -43,10 +42,11 @@ from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, ArgosyError, Deadlock, LockTimeout, PermissionDenied, Unavailable
+from argosy.txn.protocol.replies import ReadResponse
 
 T = TypeVar("T")
 READ_ONLY_STATEMENTS = ast.Query | ast.Explain | ast.Show | ast.SetConstraints | ast.ForeignKeyCheck | ast.LockTables
-PointQuery = tuple[Schema, Executable, bytes]
+PointQuery = tuple[Executable, bytes, int, Send]  # the plan, the row's key, the end of the pin, and the read
 
 
 class SqlEngine(EngineResources):
@@ -126,11 +126,7 @@ class Session:
             return None
         parsed, params = self._parse_and_bind(text, parameters)
         point = self._cached_point_query(parsed, params)
-        database = self._engine.database
-        instruction = None if point is None else database.pair_read(self._engine.version_key, point[2])
-        if point is None or instruction is None:
-            return None
-        return self._point_result(parsed, params, point, database.values_from_reply(send_nowait(instruction)))
+        return None if point is None else self._point_result(parsed, params, point, send_nowait(point[3]))
 
     def _parse_and_bind(self, text: str, parameters: Parameters) -> tuple[CachedStatement, tuple[Any, ...]]:
         """Return the parsed statement and its validated parameters in positional order."""
@@ -206,7 +202,7 @@ class Session:
 
     def _new_state(self, transaction: KvTransaction, autocommit: bool = True) -> TransactionState:
         engine = self._engine
-        catalog = CatalogDependency(engine.schemas, engine.version_key)
+        catalog = CatalogDependency(engine.schemas, engine.catalog_version)
         return TransactionState(
             transaction, autocommit, engine.sources, self.session_state, engine.workspace, engine.table_sizes, catalog
         )
@@ -383,34 +379,40 @@ class Session:
             yield from run_backfill(pending.backfill, engine.database, engine.schemas, engine.rng, self.progress)
 
     def _execute_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[Result]:
-        """Execute a query. Outside a transaction, a point query reads the row and catalog version in one request."""
+        """Execute a query. Outside a transaction, a point query is a single read."""
         point = self._cached_point_query(parsed, params) if self.transaction is None else None
         if point is not None:
-            values = yield from self._engine.database.get_pair(self._engine.version_key, point[2])
-            result = self._point_result(parsed, params, point, values)
-            if result is not None:
+            reply = yield point[3]
+            if (result := self._point_result(parsed, params, point, reply)) is not None:
                 return result
+            if type(reply) is not ReadResponse:
+                self._engine.database.record_failure(point[3], reply)
         coroutine = self._run_in_transaction(lambda state: self._execute_statement(parsed, params, state), writes=False)
         return (yield from translate_errors(coroutine, parsed.text))
 
     def _cached_point_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> PointQuery | None:
-        """Return the latest known schema, the cached plan and the row key if this is a point query, or else None."""
-        schema = self._engine.schemas.latest
+        """Return how to read the row if this is a point query with a plan for the pinned catalog version."""
+        engine = self._engine
+        schema, pin = engine.schemas.latest, engine.catalog_version.current
         compiled: Executable | None = schema.plans.get(parsed.plan_key or (parsed.text, tuple(map(type, params))))
-        if compiled is None or compiled.point_plan is None:
+        if compiled is None or compiled.point_plan is None or pin is None or pin.value != schema.version:
             return None
         key = compiled.first_key(params)
-        return None if key is None else (schema, compiled, key)
+        read = None if key is None else engine.database.point_read(key)
+        return None if key is None or read is None else (compiled, key, pin.until_ts, read)
 
     def _point_result(
-        self, parsed: CachedStatement, params: tuple[Any, ...], point: PointQuery, values: Any
+        self, parsed: CachedStatement, params: tuple[Any, ...], point: PointQuery, reply: object
     ) -> Result | None:
-        """Return the result of a point query, or None if the read failed or the catalog version has changed."""
-        schema, compiled, key = point
-        if values is None or values[0] != schema.version or compiled.point_plan is None:
+        """Return the result of a point query, or None if the read failed or came after the end of the pin."""
+        compiled, key, until_ts, _ = point
+        if type(reply) is not ReadResponse or compiled.point_plan is None:
+            return None
+        self._engine.database.router.observe_timestamp(reply.read_ts)
+        if reply.read_ts > until_ts:
             return None
         try:
-            rows = compiled.point_plan.decode_row(key, values[1], params)
+            rows = compiled.point_plan.decode_row(key, reply.values[0], params)
         except SqlError as error:
             raise error.with_text(parsed.text) from None
         return Result(compiled.prepared.columns, first_batch=rows, column_types=compiled.column_types)

@@ -14,6 +14,7 @@ from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.storage.catalog import Schema, SchemaCache
 from argosy.sql.storage.key_encoding import (
+    VERSION_BYTES,
     VERSION_KEY,
     new_version,
     prefix_end,
@@ -25,9 +26,9 @@ from argosy.sql.storage.key_encoding import (
 from argosy.sql.storage.unpublished.transaction import published
 from argosy.txn.client.commit.committer import conflict_error
 from argosy.txn.client.context import Revalidation
+from argosy.txn.client.reads.pinned import PinnedKey
 from argosy.txn.client.transaction import KvTransaction, ScanPage
-from argosy.txn.client.txn_state import ReadSet
-from argosy.txn.requests.read import ReadRequest
+from argosy.txn.client.txn_state import ReadSet, TxnState
 
 T = TypeVar("T")
 CatalogQuery = Callable[[KvTransaction], Coro[object]]
@@ -45,8 +46,8 @@ class CatalogDependency(Revalidation):
        has changed the catalog, and must then neither be used nor be committed.
     """
 
-    def __init__(self, schemas: SchemaCache, version_key: bytes) -> None:
-        self.key = SQL_SPACE + version_key
+    def __init__(self, schemas: SchemaCache, pinned: PinnedKey) -> None:
+        self.key, self._pinned = pinned.key, pinned
         self.searches: list[CatalogQuery] = []
         self.queries: dict[object, CatalogQuery] = {}
         self.recheck_constraints: Callable[[], Coro[None]] | None = None
@@ -56,27 +57,36 @@ class CatalogDependency(Revalidation):
         self._used: dict[Schema, None] = {}
         self._outdated: tuple[bytes | None, ...] = ()
 
-    def current(self, transaction: KvTransaction, prefetch_key: bytes | None = None) -> Coro[Schema]:
-        """Return the schema that the transaction sees. It reads the version once per snapshot, with `prefetch_key`."""
+    def current(self, transaction: KvTransaction) -> Coro[Schema]:
+        """Return the schema that the transaction sees. It reads the version once per snapshot."""
         state = transaction.state
+        if state.on_snapshot is not None:
+            yield from state.ensure_start_ts()
         if state.start_ts != self._ts or not self._ts:
-            yield from self.read(transaction, state.earlier_reads, prefetch_key)
+            yield from self.read(transaction, state.earlier_reads)
         if self._outdated:
             self.replace_outdated_version(transaction)
         schema = self._schemas.of(state.writes.get(self.key, self._version))
         self._used[schema] = None
         return schema
 
-    def read(
-        self, transaction: KvTransaction, earlier: Sequence[ReadSet], prefetch_key: bytes | None = None
-    ) -> Coro[None]:
+    def pinned_schema(self, state: TxnState) -> tuple[Schema, int] | None:
+        """Return the schema that the attempt's next snapshot has if that is not above the returned timestamp."""
+        pin, schema = self._pinned.current, self._schemas.latest
+        if pin is None or state.start_ts or state.before_snapshot is not None or self.key in state.writes:
+            return None
+        is_same = pin.value == schema.version and (not self._ts or pin.value == self._version)
+        return (schema, pin.until_ts) if is_same and len(pin.value or b"") == VERSION_BYTES else None
+
+    def confirm(self, schema: Schema, state: TxnState) -> None:
+        """Record that the attempt's snapshot has the `pinned_schema`."""
+        self._version, self._ts, self._used[schema] = schema.version, state.start_ts, None
+        state.reads[self.key] = None
+
+    def read(self, transaction: KvTransaction, earlier: Sequence[ReadSet]) -> Coro[None]:
         """Read the committed version. Raises Aborted if a schema change since the last read concerns the attempt."""
         state = transaction.state
-        if self.key in state.writes:
-            version = (yield from state.query(self.key, partial(ReadRequest, (self.key,)))).values[0]
-            state.reads[self.key] = None
-        else:
-            version = yield from transaction.get(VERSION_KEY, prefetch_key)
+        version = yield from self._pinned.read(state)
         if self._ts and version != self._version:
             self._add_queries(transaction, earlier)
             snapshots = [transaction.database.read_at(each) for each in (self._ts, state.start_ts)]

@@ -89,6 +89,7 @@ class IndexEncoder:
         self.prefix = table.index_prefix(index)
         self._layout = entry_layout(table, index)
         self._decode: RowDecoder | None = None
+        self._has_row_key = set(table.primary_key) <= set(index.columns)
 
     def key(self, values: Row) -> bytes:
         """Return the key under which the entry is stored."""
@@ -110,6 +111,11 @@ class IndexEncoder:
         if len(entries) < COLUMN_ROWS_MIN:
             return list(map(self._layout.encode, entries))
         return self._layout.encode_columns(columns_of(entries))
+
+    def can_collide(self, values: Row) -> bool:
+        """Return whether another row's entry can have the same key. A key that includes the primary key cannot."""
+        is_unique = self.index.unique and not self._has_row_key
+        return is_unique and (self.index.nulls_not_distinct or None not in values[: self._width])
 
     def full_keys(self, entries: KeyValues) -> list[bytes]:
         """Return the keys that stored entries would have if keys had no size limit."""

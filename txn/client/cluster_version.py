@@ -1,9 +1,11 @@
-"""The cluster version, for clients that encode stored bytes themselves."""
+"""The cluster version, for clients that encode stored bytes themselves or choose between requests."""
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import QUORUM_HINT, Unavailable
+
+RECHECK_SECONDS = 10.0
 
 
 def fetch_cluster_version(database: KvDatabase) -> Coro[int]:
@@ -12,3 +14,12 @@ def fetch_cluster_version(database: KvDatabase) -> Coro[int]:
     if not isinstance(reply, UpgradeStatus):
         raise Unavailable(f"timed out waiting for the cluster version from the placement driver; {QUORUM_HINT}")
     return reply.version
+
+
+def has_cluster_version(database: KvDatabase, needed: int) -> Coro[bool]:
+    """Return whether the cluster is known to have reached a version. A negative answer may be a few seconds old."""
+    context = database.context
+    if context.cluster_version < needed and context.clock() > context.version_known_at + RECHECK_SECONDS:
+        context.cluster_version = yield from fetch_cluster_version(database)
+        context.version_known_at = context.clock()
+    return context.cluster_version >= needed

@@ -1,6 +1,7 @@
 """The hooks through which higher packages extend a connection and its transactions."""
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
@@ -23,6 +24,7 @@ class ConnectionContext:
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
     - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
     - `recipes` is likewise its `RecipeClient` (`txn/recipes/client.py`).
+    - `cluster_version` is what the placement driver has reported at `version_known_at`, or 0.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -32,6 +34,7 @@ class ConnectionContext:
         self.leases: object = None
         self.watches: object = None
         self.recipes: object = None
+        self.cluster_version, self.version_known_at = 0, -inf
 
 
 class CommitHook:

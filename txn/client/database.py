@@ -19,7 +19,6 @@ from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, rea
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
-from argosy.txn.client.reads.pair import read_across_ranges
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.retries.hints import ContentionHints
@@ -131,53 +130,24 @@ class KvDatabase:
         """Return the value of `key` and its version, or (None, 0) if it does not exist. Raises Unavailable."""
         return self.begin().get_versioned(key)
 
-    def get_pair(self, first: bytes, second: bytes) -> Coro[tuple[bytes | None, ...] | None]:
-        """Read two keys at one timestamp in a single round trip. `first` should be one that rarely changes.
-
-        Returns None if the keys have different leaders or the read fails. The caller then reads them in a transaction.
-        """
-        instruction = self.pair_read(first, second)
-        if instruction is None:
-            if self._nearest:
-                return None
-            prefix = self.keyspace.prefix
-            return (yield from read_across_ranges(self.router, prefix + first, prefix + second))
-        reply = yield instruction
-        values = self.values_from_reply(reply)
-        descriptor = (
-            self.router.range_cache.find(cast(ReadRequest, instruction.message).keys[0]) if values is None else None
-        )
-        if descriptor is not None:
-            self.router.record_failure(descriptor, instruction.node, reply)
-        return values
-
-    def pair_read(self, first: bytes, second: bytes) -> Send | None:
-        """Return the instruction that reads two keys at one timestamp, or None if no cached leader serves both.
+    def point_read(self, key: bytes) -> Send | None:
+        """Return the instruction that reads a key at a fresh timestamp, or None if its leader is not cached.
 
         The caller must have checked the key size limit.
         """
-        first_key, second_key = self.keyspace.prefix + first, self.keyspace.prefix + second
-        range_cache = self.router.range_cache
-        descriptor = None if self._nearest else range_cache.find(first_key)
-        if descriptor is None or not descriptor.start <= second_key < descriptor.end:
+        range_key, range_cache = self.keyspace.prefix + key, self.router.range_cache
+        descriptor = None if self._nearest else range_cache.find(range_key)
+        node = None if descriptor is None else range_cache.leaders.get(descriptor.group_id)
+        if descriptor is None or node is None:
             return None
-        node = range_cache.leaders.get(descriptor.group_id)
-        if node is None:
-            return None
-        return Send(
-            node,
-            descriptor.group_id,
-            descriptor.range_version,
-            ReadRequest((first_key, second_key), 0),
-            RPC_TIMEOUT_SECONDS,
-        )
+        message = ReadRequest((range_key,), 0)
+        return Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
 
-    def values_from_reply(self, reply: Any) -> tuple[bytes | None, ...] | None:
-        """Return the values in the reply to an autocommit read, or None if the read failed."""
-        if type(reply) is not ReadResponse:
-            return None
-        self.router.observe_timestamp(reply.read_ts)
-        return reply.values
+    def record_failure(self, point_read: Send, reply: object) -> None:
+        """Let the router learn from the failure of a `point_read`."""
+        descriptor = self.router.range_cache.find(cast(ReadRequest, point_read.message).keys[0])
+        if descriptor is not None:
+            self.router.record_failure(descriptor, point_read.node, reply)
 
     def put(self, key: bytes, value: bytes) -> Coro[int]:
         """Write a key and return the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable."""

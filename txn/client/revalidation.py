@@ -25,12 +25,12 @@ def move_to_present(transaction: "KvTransaction") -> Coro[None]:
     sets = state.earlier_reads if state.is_read_committed else (before.without(b"" if hook is None else hook.key),)
     state.move_snapshot(0)
     try:
+        if state.is_read_committed and state.locks is not None:
+            yield from state.locks.validate()
         if hook is not None:
             yield from hook.read(transaction, sets)
         yield from state.ensure_start_ts()
         checks = [transaction.validate(each) for each in sets if each.keys or each.spans]
-        if state.is_read_committed and state.locks is not None:
-            checks.append(state.locks.validate())
         for first in range(0, len(checks), CONCURRENT_CHECKS):
             yield from Gather(tuple(checks[first : first + CONCURRENT_CHECKS]))
     except BaseException:

@@ -91,6 +91,7 @@ class TxnState:
     9. `scans` holds the latest scans that may continue, by the arguments of their next page.
     10. A transaction that `is_read_committed` takes many snapshots. `earlier_reads` holds what it has read at former
         ones and still depends on. Its commit checks those, its `locks` and its `revalidation` (rule N7).
+    11. `on_snapshot` is called once, as soon as `start_ts` is assigned. If it raises, the read has no result.
     """
 
     def __init__(
@@ -123,6 +124,7 @@ class TxnState:
         # The rows fetched for the last page, if buffered deletes left that page short of its limit. Otherwise 0.
         self.masked_rows = 0
         self.before_snapshot: BeforeSnapshot | None = None
+        self.on_snapshot: Callable[[], None] | None = None
         self.scans: dict[ScanKey, ReadAhead] | None = None
         self._selector = selector
         self._send_query: SendQuery = router.call if selector is None else selector.call
@@ -152,7 +154,7 @@ class TxnState:
             return self._prefetched.pop(range_key)
         if self.before_snapshot is not None:
             early = yield from self._run_before_snapshot(range_key if prefetch is None else None)
-            if early is not None and self._accept_read_ts(early.read_ts):
+            if early is not None and self.accept_read_ts(early.read_ts):
                 return self._record_values([range_key], early.values)
         router = self._router
         descriptor = router.range_cache.find(range_key) if self._leader_reads else None
@@ -171,7 +173,7 @@ class TxnState:
                 ReadRequest(tuple(keys), read_ts),
                 RPC_TIMEOUT_SECONDS,
             )
-            if type(reply) is ReadResponse and self._accept_read_ts(reply.read_ts):
+            if type(reply) is ReadResponse and self.accept_read_ts(reply.read_ts):
                 return self._record_values(keys, reply.values)
             if read_ts and type(reply) is BelowSafePoint:
                 raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
@@ -280,7 +282,7 @@ class TxnState:
             ts = yield from self._router.get_timestamps(1, self.timeout)
             if ts is None:
                 raise Unavailable(NO_TIMESTAMP_MESSAGE)
-            self._accept_read_ts(ts)
+            self.accept_read_ts(ts)
 
     def move_snapshot(self, start_ts: int) -> None:
         """Read at another timestamp from now on, or at a fresh one for 0. The read set must hold there."""
@@ -290,13 +292,21 @@ class TxnState:
             ahead.close()
         self.scans = None
 
-    def _accept_read_ts(self, read_ts: int) -> bool:
+    def accept_read_ts(self, read_ts: int) -> bool:
         """Return whether a read was served at `start_ts`. The first read's timestamp becomes `start_ts`."""
+        self._router.observe_timestamp(read_ts)
         if not self.start_ts:
             self.start_ts = self.timestamp = read_ts
             self.priority = self.priority or read_ts
-        self._router.observe_timestamp(read_ts)
+            if (on_snapshot := self.on_snapshot) is not None:
+                self.on_snapshot = None
+                on_snapshot()
         return read_ts == self.start_ts
+
+    def keep_value(self, range_key: bytes, value: bytes | None) -> None:
+        """Keep what another request has read at `start_ts` for the next `get` of that key."""
+        self._prefetched[range_key] = value
+        self.reads[range_key] = None
 
     def _read(self, keys: tuple[bytes, ...], skip_fast_path: bool = False) -> Coro[tuple[bytes | None, ...]]:
         """Read keys that are believed to be in one range, and add them to the read set."""
@@ -341,7 +351,7 @@ class TxnState:
             reply = yield Send(
                 node, descriptor.group_id, descriptor.range_version, make_query(read_ts), RPC_TIMEOUT_SECONDS
             )
-            if type(reply) in _QUERY_RESPONSES and self._accept_read_ts(reply.read_ts):
+            if type(reply) in _QUERY_RESPONSES and self.accept_read_ts(reply.read_ts):
                 return reply
             if read_ts and type(reply) is BelowSafePoint:
                 raise Aborted(SNAPSHOT_TOO_OLD_MESSAGE)
@@ -370,5 +380,5 @@ class TxnState:
             elif type(reply) not in _QUERY_RESPONSES:
                 raise read_error(result)
             else:
-                if self._accept_read_ts(reply.read_ts):
+                if self.accept_read_ts(reply.read_ts):
                     return reply

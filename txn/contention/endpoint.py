@@ -7,7 +7,15 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
-from argosy.txn.contention.lock_messages import ListLocks, LockKeys, RenewLocks, ReportWait, TakeOverLocks, UnlockKeys
+from argosy.txn.contention.lock_messages import (
+    ListLocks,
+    LockAndRead,
+    LockKeys,
+    RenewLocks,
+    ReportWait,
+    TakeOverLocks,
+    UnlockKeys,
+)
 from argosy.txn.contention.messages import AwaitTurn, EndTurn, GetContendedKeys
 
 if TYPE_CHECKING:
@@ -39,7 +47,7 @@ class LockEndpoint(LeaderObserver):
 
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""
-        for_locks = (LockKeys, UnlockKeys, RenewLocks, TakeOverLocks, ListLocks, ReportWait)
+        for_locks = (LockKeys, LockAndRead, UnlockKeys, RenewLocks, TakeOverLocks, ListLocks, ReportWait)
         return dict.fromkeys((AwaitTurn, EndTurn, GetContendedKeys, *for_locks), self)
 
     def __call__(self, request: Request) -> Coro[Any]:

@@ -10,7 +10,7 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import is_valid_bound
 from argosy.txn.contention.messages import POLL_SECONDS
 from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES
-from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION
+from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION, PINS_VERSION
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
 
 LOCK_SECONDS: Final = 5.0  # A node drops the locks of an owner that has not renewed them for this long.
@@ -84,6 +84,20 @@ class LockKeys(ServiceRequest, Message, frozen=True, tag=Tag.LOCK_KEYS):
         return KeyAccess(writes=[(key, None) for key in self.keys])
 
 
+class LockAndRead(LockKeys, Message, frozen=True, tag=Tag.LOCK_AND_READ):
+    """A request to lock one key and then read it at a fresh timestamp. It does not wait for a key that has no value.
+
+    The reply is LockedAndRead in place of KeysLocked.
+    """
+
+    since: ClassVar[int] = PINS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        LockKeys.check(self)
+        require(len(self.keys) == 1 and self.modes <= KEY_MODES and not self.limit, "a locking read takes one key")
+
+
 SKIPPED: Final = 4  # as a state in `KeysLocked`, beside those of `KeysChecked`
 
 
@@ -94,6 +108,13 @@ class KeysLocked(Message, frozen=True, tag=Tag.KEYS_LOCKED):
     states: bytes
     waited: bool
     since: ClassVar[int] = LOCKS_VERSION
+
+
+class LockedAndRead(KeysLocked, Message, frozen=True, tag=Tag.LOCKED_AND_READ):
+    """The reply to `LockAndRead`, with the key's value at `read_ts`."""
+
+    value: bytes | None
+    since: ClassVar[int] = PINS_VERSION
 
 
 class LockBlocked(Message, frozen=True, tag=Tag.LOCK_BLOCKED):

@@ -19,7 +19,9 @@ from argosy.txn.contention.lock_messages import (
     Deadlocked,
     KeysLocked,
     ListLocks,
+    LockAndRead,
     LockBlocked,
+    LockedAndRead,
     LockKeys,
     LocksHandedOver,
     LocksRenewed,
@@ -43,7 +45,7 @@ from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGat
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.wait_graph import WaitGraph
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
-from argosy.txn.protocol.replies import KeysChecked, ReadResponse
+from argosy.txn.protocol.replies import PRESENT, KeysChecked, ReadResponse
 from argosy.txn.requests.check import CheckKeys
 from argosy.txn.requests.read import ReadRequest
 
@@ -250,6 +252,12 @@ class LockService:
         if message.limit:
             free = (key for key in keys if table.try_lock(owner, key, modes, message.inside))
             return (yield from self._check(request, message, tuple(islice(free, message.limit)), False))
+        if isinstance(message, LockAndRead) and not table.try_lock(owner, keys[0], modes, message.inside):
+            found = yield from _read(request, keys[0], SKIPPED, False)
+            if not isinstance(found, LockedAndRead) or found.value is None:
+                return found
+            if not gate.is_current or table.owners.get(owner.id) is not owner:
+                return LockBlocked(keys[0], ())
         for key in keys:
             if table.try_lock(owner, key, modes, message.inside):
                 continue
@@ -261,6 +269,8 @@ class LockService:
                     party_of(each.id) for each in table.blockers(owner, key, modes, message.inside)
                 )
                 return LockBlocked(key, tuple(islice(blockers, BLOCKERS_MAX)))
+        if isinstance(message, LockAndRead):
+            return (yield from _read(request, keys[0], 0, waited))
         return (yield from self._check(request, message, keys, waited))
 
     def _check(self, request: Request, message: LockKeys, locked: tuple[bytes, ...], waited: bool) -> Coro[Message]:
@@ -286,3 +296,13 @@ class LockService:
             return replica.not_leader_reply()
         cycle = self._graph.report(party_of(message.owner_id), message.wait_id, message.blockers, self._store.now)
         return Deadlocked(cycle) if cycle else Done()
+
+
+def _read(request: Request, key: bytes, state: int, waited: bool) -> Coro[Message]:
+    """Return the reply to `LockAndRead`, with the value at a timestamp that is fetched now."""
+    query = ReadRequest((key,), 0)
+    reply: Message | None = yield Send(LOCAL_NODE, request.group_id, request.range_version, query, POLL_SECONDS)
+    if not isinstance(reply, ReadResponse):
+        return reply or Busy("the locked key could not be read in time")
+    value = reply.values[0]
+    return LockedAndRead(reply.read_ts, bytes((state or (0 if value is None else PRESENT),)), waited, value)

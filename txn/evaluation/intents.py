@@ -53,6 +53,11 @@ def wait_or_die(
     return machine.wait_for_intent(intent, remaining) if remaining > 0 else Answer(Locked(intent))
 
 
+def refuse_timestamp(machine: RangeStateMachine, key: bytes) -> Answer | Wait:
+    """Return the outcome of a write for whose key `choose_commit_ts` has found no timestamp."""
+    return machine.wait_for_pins() if machine.active_leader_state.is_pinned(key) else Answer(TimestampPushed())
+
+
 # -- Prewrites -------------------------------------------------------------------------------------------------------
 
 
@@ -76,7 +81,7 @@ def admit_prewrite(
             return wait_or_die(machine, decode_intent(key, row), priority, txn_id, request, now)
         commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, start_ts, latest_ts)
         if not commit_ts:
-            return Answer(TimestampPushed())
+            return refuse_timestamp(machine, key)
         key_commit_ts.append(commit_ts)
     if len(keys) >= SORTED_WRITES_MIN:
         key_commit_ts = [max(key_commit_ts)] * len(keys)

@@ -9,6 +9,7 @@ in one step (`read`). `check` validates a message when it is decoded.
 - `compute`: programs over the values of a span.
 - `versioned`: reads that also return versions.
 - `check`: whether locked keys have changed.
+- `pin`: a read that also proves a key's value at later timestamps.
 - `export`: the versions that a backup copies.
 - `follower_read`: reads that any replica may serve.
 - `put`: autocommit puts and deletes.

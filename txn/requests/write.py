@@ -116,7 +116,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
                 return machine.wait_for_intent(decode_intent(key, row))
             commit_ts = leader_state.choose_commit_ts(key, self.min_commit_ts, self.start_ts, latest_ts)
             if not commit_ts:
-                return Answer(TimestampPushed())
+                return intents.refuse_timestamp(machine, key)
             txn_commit_ts = max(txn_commit_ts, commit_ts)
         if txn_commit_ts > self.start_ts and not self._reads_within(machine.start, machine.end):
             return Answer(OnePhaseRejected())

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.locks import lock_keys, locks_writes, reading_after_locks
@@ -22,6 +22,8 @@ from argosy.sql.storage.catalog import ForeignKey, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.row_decoder import KeyValues
+from argosy.sql.storage.unpublished.transaction import published
+from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import KEY_SHARE
@@ -31,6 +33,7 @@ from argosy.txn.protocol.errors import Aborted
 SCANS_BEFORE_HASHING = 2
 HASHED_ROWS_MAX = 500_000
 ACTION_ROUNDS_MAX = 250_000  # Only actions that undo each other in a cycle can need more.
+ONE_ROUND_VALUES_MAX = 1_000  # With more, the round trips no longer matter, and each key has a round of its own.
 
 
 class Check(NamedTuple):
@@ -212,12 +215,36 @@ def _run_checks(checks: Iterable[Check], state: TransactionState) -> Coro[None]:
     merged: dict[tuple[Link, bool], dict[Value, None]] = {}
     for link, values, from_parent in checks:
         merged.setdefault((link, from_parent), {}).update(dict.fromkeys(values))
+    known = (yield from _fetch_parents(merged, state)) if len(merged) > 1 else {}
     for (link, from_parent), distinct in merged.items():
         lock = locks_writes(transaction, link.child)
         if state.is_read_committed and not lock:  # A load of unpublished storage may have too many parents to lock.
             state.kept_reads = ALL_KEYS
-        if orphaned := (yield from link.without_parent(list(distinct), transaction, lock)):
+        if orphaned := (yield from link.without_parent(list(distinct), transaction, lock, known)):
             yield from _refuse_children(link, orphaned, transaction, from_parent and bool(link.parent))
+
+
+def _fetch_parents(
+    checks: dict[tuple[Link, bool], dict[Value, None]], state: TransactionState
+) -> Coro[dict[bytes, bool]]:
+    """Read or lock the parents of several foreign keys in one round. Returns whether those that were read exist.
+
+    If a lock is not free, all are given up again, so that the statement waits for them in PostgreSQL's order.
+    """
+    transaction = state.transaction
+    if sum(map(len, checks.values())) > ONE_ROUND_VALUES_MAX:
+        return {}
+    if not state.is_read_committed:
+        keys = [key for (link, _), values in checks.items() for key in link.parent_keys(values).values()]
+        return {key: row is not None for key, row in zip(keys, (yield from transaction.get_many(keys)), strict=True)}
+    if all(locks_writes(transaction, link.child) for link, _ in checks):
+        held = locks_of(published(transaction))
+        position = held.position
+        parts = [link.lock_free_parents(each, transaction) for (link, _), each in checks.items()]
+        if not all((yield from Gather(tuple(parts)))):
+            held.restore(position)
+            yield from held.release_unwanted()
+    return {}
 
 
 def run_deferred_checks(schema: Schema, state: TransactionState, at_commit: bool) -> Coro[None]:

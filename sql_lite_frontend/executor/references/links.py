@@ -4,7 +4,7 @@ A *value* is the tuple of a foreign key's columns, in the order of its definitio
 in Python if they are equal in SQL, so values of both sides can share a set. They are converted only to encode a key.
 """
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cached_property
@@ -25,6 +25,7 @@ from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
 from argosy.sql.storage.long_keys import prefix_span, stored_key
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.unpublished.transaction import published
+from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import KEY_SHARE
 
@@ -173,26 +174,43 @@ class Link:
             constraint=self.key.name,
         )
 
-    def without_parent(
-        self, values: Sequence[Value], transaction: KvTransaction, lock: bool = False
-    ) -> Coro[list[Value]]:
-        """Return those of `values` that no parent has. With `lock`, READ COMMITTED keeps the others from losing it."""
-        if self.problem is not None:
-            raise SqlError(self.problem.state, self.problem.message, hint=self.problem.hint)
-        if self._parent_key is None:
-            return list(values)
-        keys = {
+    def parent_keys(self, values: Iterable[Value]) -> dict[Value, bytes]:
+        """Return the key of the parent's row or unique entry for each of `values` that can have a parent."""
+        if self.problem is not None or self._parent_key is None:
+            return {}
+        return {
             value: key if self._parent_index is None else stored_key(key)
             for value in values
             if (key := self._parent_key(value)) is not None
             and not (self._parent_index is None and is_key_too_long(key))
         }
-        exists = (yield from self._lock_parents(keys.values(), transaction)) if lock else {}
+
+    def without_parent(
+        self, values: Sequence[Value], transaction: KvTransaction, lock: bool = False, known: Mapping[bytes, bool] = {}
+    ) -> Coro[list[Value]]:
+        """Return those of `values` that no parent has. With `lock`, READ COMMITTED keeps the others from losing it.
+
+        `known` tells for some `parent_keys` whether they exist.
+        """
+        if self.problem is not None:
+            raise SqlError(self.problem.state, self.problem.message, hint=self.problem.hint)
+        keys = self.parent_keys(values)
+        exists = (yield from self._lock_parents(keys.values(), transaction)) if lock else dict(known)
         if unknown := [key for key in keys.values() if key not in exists]:
             with reading_after_locks(transaction):
                 stored = yield from get_values(transaction, unknown)
             exists.update((key, row is not None) for key, row in zip(unknown, stored, strict=True))
         return [each for each in values if each not in keys or not exists[keys[each]]]
+
+    def lock_free_parents(self, values: Iterable[Value], transaction: KvTransaction) -> Coro[bool]:
+        """Take those locks of `without_parent` that need no read and no wait. Returns False if one was not free."""
+        inner = published(transaction)
+        if self.parent is None or self._parent_index is not None or not locks_writes(transaction, self.parent):
+            return True
+        held, scope = locks_of(inner), inner.range_key(self.parent.prefix)
+        keys = map(inner.range_key, sorted(self.parent_keys(values).values()))
+        wanted = [key for key in keys if key not in inner.state.writes and key not in held.wanted]
+        return len((yield from held.acquire_free(wanted, KEY_SHARE, scope, len(wanted))).keys) == len(wanted)
 
     def _lock_parents(self, keys: Iterable[bytes], transaction: KvTransaction) -> Coro[dict[bytes, bool]]:
         """Keep the parents that the transaction has not written. Returns for some of them whether they exist."""

@@ -65,6 +65,7 @@ CLIENT_REQUESTS = {
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
+    *("LockAndRead", "PinKey"),
     *("GetAccessRules", "SetAccessRules"),
     *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),

@@ -44,7 +44,7 @@ class ReplicatedRange:
         self.leader.on_become_leader(1)
         self.leader.active_leader_state.writes_enabled = True
 
-    def _get_timestamp(self) -> Any:
+    def _get_timestamp(self, count: int) -> Any:
         self.oracle += 1
         return self.oracle * TIMESTAMP_STEP
         yield

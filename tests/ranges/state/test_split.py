@@ -21,7 +21,7 @@ from tests.ranges.support.fakes import FakeView
 THREE_VOTERS = Configuration(4, 9, (Member(1, 10), Member(2, 20), Member(5, 50)))
 
 
-def _get_timestamp() -> Coro[int | None]:
+def _get_timestamp(count: int) -> Coro[int | None]:
     return 1 << 20
     yield
 

@@ -88,7 +88,7 @@ class RangeFixture:
             4, self.view, RangeState(key("a"), key("z")).pack(), no_resolver, self.get_timestamp
         )
 
-    def get_timestamp(self) -> Coro[int | None]:
+    def get_timestamp(self, count: int) -> Coro[int | None]:
         return self.oracle.pop(0)
         yield
 

@@ -8,11 +8,9 @@ import pytest
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.key_encoding import NEXT_ID_KEY, VERSION_KEY
-from argosy.txn.client import database, txn_state
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
-from argosy.txn.requests.read import ReadRequest
 
 
 def error_state(run, text, parameters=()) -> str:
@@ -320,45 +318,6 @@ def test_explain_shows_access_paths(run):
     ]
 
 
-def record_reads(monkeypatch):
-    """Return a list that records the number of keys in each read request."""
-    counts = []
-    for target in ((database, "ReadRequest"), (txn_state, "ReadRequest")):
-        monkeypatch.setattr(*target, lambda keys, read_ts: counts.append(len(keys)) or ReadRequest(keys, read_ts))
-    return counts
-
-
-@pytest.mark.parametrize(
-    "text",
-    ["SELECT v FROM t WHERE k = ?", "SELECT v || v FROM t WHERE k = ? ORDER BY v", "UPDATE t SET v = 'c' WHERE k = ?"],
-)
-def test_point_read_is_prefetched_with_the_catalog_version(table, monkeypatch, text):
-    table("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
-    first = table(text, (1,))
-    counts = record_reads(monkeypatch)
-    assert table(text, (1,)) == first
-    assert counts == [2]
-    table("BEGIN")
-    table(text, (2,))
-    table(text, (-1,))
-    table("COMMIT")
-    assert counts == [2, 2, 1]  # A transaction reads the catalog version once.
-
-
-def test_point_read_works_in_another_range_than_the_catalog(table, monkeypatch):
-    table("INSERT INTO t VALUES (1, 'a')")
-    text = "SELECT v FROM t WHERE k = ?"
-    assert table(text, (1,)) == [("a",)]
-    monkeypatch.setattr(KvDatabase, "get_pair", lambda *_: return_none())
-    assert table(text, (1,)) == [("a",)]
-    assert table(text, (2,)) == []
-
-
-def return_none():
-    return None
-    yield
-
-
 def test_point_read_error_is_raised_on_every_execution(table):
     table("INSERT INTO t VALUES (1, 'a'), (0, 'b')")
     text = "SELECT 1 / k FROM t WHERE k = ?"
@@ -371,14 +330,12 @@ def test_point_read_error_is_raised_on_every_execution(table):
     table("COMMIT")
 
 
-def test_only_a_single_complete_key_is_prefetched(run, monkeypatch):
+def test_only_a_single_complete_key_is_a_point_read(run):
     run("CREATE TABLE t (a INTEGER, b INTEGER, v TEXT, PRIMARY KEY (a, b))")
     run("INSERT INTO t VALUES (1, 1, 'a'), (1, 2, 'b')")
-    counts = record_reads(monkeypatch)
     for _ in range(2):
         assert run("SELECT v FROM t WHERE a = ?", (1,)) == [("a",), ("b",)]
         assert run("SELECT v FROM t WHERE a = ? AND b IN (1, 2)", (1,)) == [("a",), ("b",)]
-    assert counts[-3:] == [1, 1, 2], "expected the catalog version twice, and then two rows"
 
 
 def test_row_prefetched_for_a_stale_plan_is_ignored(table):

@@ -110,6 +110,7 @@ def writes_of(key):
         make("PutTxnRecord", key, ID, 1, 2, False),
         make("AwaitTurn", key, 0, ID, 1.0, True, False),
         make("LockKeys", ID, 1, key, (key,), KEY_SHARE, 0, True, 0, 0.0, 0, 0),
+        make("LockAndRead", ID, 1, key, (key,), KEY_SHARE, 0, True, 0, 0.0, 0, 0),
         make("LockKeys", ID, 1, key, (key,), PREFIX_SHARE, 0, True, 0, 0.0, 0, 0),
     ]
 
@@ -132,6 +133,7 @@ def key_cases():
         (make("Put", ID, 1, ETCD_SPACE, b"compacted"), WRITERS),
         (make("LockKeys", ID, 1, KEY, (USER_SPACE + b"app",), PREFIX_SHARE, 0, True, 0, 0.0, 0, 0), WRITERS),
         (make("Put", ID, 1, LOCK_MARKS + KEY[1:], None), owners),
+        (make("PinKey", SQL_SPACE + b"\x20\x20", 0), KEYS[SQL_SPACE + b"app/k"][0]),
         (ScanRequest(KEY, SECRET, 0, 1, 0, False), READERS),
         (make("GrantLease", ID, 1, LEASE, 5000), owners),
         (make("KeepLeasesAlive", (LEASE,), True), owners),

@@ -21,12 +21,11 @@ from argosy.txn.protocol.replies import (
     StartTsTooOld,
     TimestampPushed,
     TxnAborted,
-    VersionedResponse,
 )
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.resolve import RollbackKey
-from tests.ranges.support.router_harness import RouterHarness, make_range, scripted_responder
+from tests.ranges.support.router_harness import RouterHarness, scripted_responder
 from tests.txn.support.in_memory_cluster import FaultRates, InMemoryCluster
 
 
@@ -62,51 +61,19 @@ def test_put_with_a_cached_route_is_one_message():
     assert harness.router.latest_ts == 77 << 16
 
 
-def test_get_pair_within_one_range_is_one_message():
-    harness, database = scripted_database(ReadResponse(77 << 16, (b"1", None)))
-    assert with_leader(harness).run(database.get_pair(b"b", b"a")) == (b"1", None)
-    assert [(each.keys, each.read_ts) for each in harness.messages()] == [((b"\x10b", b"\x10a"), 0)]
-    assert harness.router.latest_ts == 77 << 16
-
-
-def two_ranges(*replies, leaders=(2, 2)) -> RouterHarness:
-    harness = RouterHarness(scripted_responder(*replies), make_range(1, end=b"\x10c"), make_range(2, b"\x10c"))
-    for group, node in enumerate(leaders, 1):
-        harness.range_cache.set_leader(group, node)
-    return harness
-
-
-def test_get_pair_sends_nothing_without_a_common_leader():
-    harness = two_ranges(leaders=())
-    assert harness.run(KvDatabase(harness.router).get_pair(b"a", b"b")) is None
-    assert harness.run(KvDatabase(harness.router).get_pair(b"a", b"c")) is None
-    harness = two_ranges(leaders=(2, 3))
-    assert harness.run(KvDatabase(harness.router).get_pair(b"a", b"c")) is None
-    assert harness.run(KvDatabase(harness.router).get_pair(b"c", b"a")) is None
-    assert harness.run(KvDatabase(harness.router, nearest=True).get_pair(b"a", b"b")) is None
-
-
-@pytest.mark.parametrize(
-    ("written_at", "read_at", "is_valid"),
-    [(5, 8, True), (7, 7, True), (8, 9, False), (5, 6, False), (0, 8, False)],
-    ids=["unchanged", "same timestamp", "written later", "read earlier", "possibly deleted later"],
-)
-def test_get_pair_across_ranges_needs_a_first_value_that_held_when_the_second_was_read(written_at, read_at, is_valid):
-    first = VersionedResponse(ReadResponse(read_at << 16, (b"1" if written_at else None,)), (written_at << 16,))
-    harness = two_ranges(ReadResponse(7 << 16, (b"2",)), first)
-    assert harness.run(KvDatabase(harness.router).get_pair(b"a", b"c")) == ((b"1", b"2") if is_valid else None)
-
-
-def test_get_pair_across_ranges_learns_from_a_refusal():
-    harness = two_ranges(ReadResponse(7 << 16, (b"2",)), NotLeader(1, 3))
-    assert harness.run(KvDatabase(harness.router).get_pair(b"a", b"c")) is None
-    assert harness.range_cache.leaders == {1: 3, 2: 2}
+def test_point_read_needs_a_cached_leader():
+    harness, database = scripted_database()
+    assert database.point_read(b"a") is None
+    with_leader(harness)
+    assert KvDatabase(harness.router, nearest=True).point_read(b"a") is None
+    assert database.point_read(b"a").message == ReadRequest((b"\x10a",), 0)
 
 
 @pytest.mark.parametrize("refusal", [None, NotLeader(1, 3), BelowSafePoint(5)])
-def test_failed_get_pair_is_not_retried(refusal):
-    harness, database = scripted_database(refusal)
-    assert with_leader(harness).run(database.get_pair(b"a", b"b")) is None
+def test_router_learns_from_a_failed_point_read(refusal):
+    harness, database = scripted_database()
+    with_leader(harness)
+    database.record_failure(database.point_read(b"a"), refusal)
     assert (harness.range_cache.leaders[1] == 1) is (type(refusal) is BelowSafePoint)
 
 

@@ -289,8 +289,8 @@ class InMemoryCluster(FaultInjector):
         def resolve(intent: Any) -> Coro[None]:
             return self.nodes[group.leader].resolver.resolve(intent)
 
-        def get_timestamp() -> Coro[int | None]:
-            return self.nodes[group.leader].router.get_timestamps()
+        def get_timestamp(count: int) -> Coro[int | None]:
+            return self.nodes[group.leader].router.get_timestamps(count)
 
         machine = RangeStateMachine(group_id, self.view, machine_state, resolve, get_timestamp)
         machine.configuration = self.configuration

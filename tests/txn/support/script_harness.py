@@ -249,8 +249,9 @@ class ScriptHarness:
         self.last_ts += 1
         return self.last_ts * TIMESTAMP_STEP
 
-    def get_timestamp(self) -> Coro[int | None]:
-        return self.next_ts()
+    def get_timestamp(self, count: int) -> Coro[int | None]:
+        first, self.last_ts = self.next_ts(), self.last_ts + count - 1
+        return first
         yield
 
     def observe_reply(self, message: Any, reply: Any) -> None:

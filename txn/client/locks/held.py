@@ -7,12 +7,20 @@ from typing import Final
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
 from argosy.txn.client.commit.committer import conflict_error
 from argosy.txn.client.locks import requests
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import TxnState
-from argosy.txn.contention.lock_messages import SKIPPED, KeysLocked, LockKeys, prefix_span_end
+from argosy.txn.contention.lock_messages import (
+    SKIPPED,
+    KeysLocked,
+    LockAndRead,
+    LockedAndRead,
+    LockKeys,
+    prefix_span_end,
+)
 from argosy.txn.contention.modes import (
     EXCLUSIVE_MODES,
     KEY_MODES,
@@ -76,15 +84,32 @@ class HeldLocks:
 
         Raises LockTimeout, Deadlock, BadInput, Aborted or Unavailable.
         """
-        yield from self._state.ensure_start_ts()
+        state = self._state
+        if state.before_snapshot is not None or not state.is_read_committed:
+            yield from state.ensure_start_ts()
         modes, result, missing = with_weaker(mode), Acquired(), list[bytes]()
         for key in dict.fromkeys(keys):
             if self._held.get(key, 0) & modes == modes:
                 self._want(key, modes, result)
+                if self._held[key] == KEY_SHARE:  # That mode is held only on a key that exists.
+                    result.exists[key] = True
             else:
                 missing.append(key)
         yield from self._request(missing, modes, scope, 0, wait, result)
         return result
+
+    def acquire_early(self, key: bytes, mode: int, scope: bytes) -> Coro[None]:
+        """Lock and read a key in one request, which gives a READ COMMITTED statement its snapshot.
+
+        The lock stays unwanted until `acquire` asks for it. Raises like `acquire`.
+        """
+        state, modes = self._state, with_weaker(mode)
+        if state.start_ts or key in state.writes or self._held.get(key, 0) & modes == modes:
+            return
+        message = self._message(key, (key,), modes, scope, 0, LockAndRead)
+        if isinstance(reply := (yield from self._send(message, True)), LockedAndRead):
+            self._record(message, reply, scope, None)
+            state.keep_value(key, reply.value)
 
     def acquire_free(self, keys: Iterable[bytes], mode: int, scope: bytes, limit: int) -> Coro[Acquired]:
         """Lock the first `limit` of `keys` that no other transaction has locked, and skip the others."""
@@ -135,11 +160,14 @@ class HeldLocks:
                 self._record(message, reply, scope, result)
                 position += len(reply.states)
 
-    def _message(self, at: bytes, keys: tuple[bytes, ...], modes: int, scope: bytes, limit: int) -> LockKeys:
+    def _message(
+        self, at: bytes, keys: tuple[bytes, ...], modes: int, scope: bytes, limit: int, kind: type[LockKeys] = LockKeys
+    ) -> LockKeys:
         state, inside, rank = self._state, self._scopes.get(scope, 0), self._router.latest_ts
-        return LockKeys(
-            self.owner_id, state.priority, at, keys, modes, inside, self.is_firm, limit, 0.0, rank, state.start_ts
-        )
+        if not state.priority:  # It tells the holder's writes from others. No `start_ts` has such a logical part.
+            state.priority = (rank | LOGICAL_MAX) - 1 - int(self._router.rng() * (LOGICAL_MAX // 2))
+        since_ts = state.start_ts or TIMESTAMP_MAX
+        return kind(self.owner_id, state.priority, at, keys, modes, inside, self.is_firm, limit, 0.0, rank, since_ts)
 
     def _send(self, message: LockKeys, wait: bool) -> Coro[KeysLocked | None]:
         """Send a request under the locker's rules for waiting. Returns None if its range has changed."""
@@ -165,22 +193,31 @@ class HeldLocks:
         finally:
             locker.patience -= clock() - started_at
 
-    def _record(self, message: LockKeys, reply: KeysLocked, scope: bytes, result: Acquired) -> None:
-        modes = message.modes
-        result.is_stale |= reply.waited
+    def _record(self, message: LockKeys, reply: KeysLocked, scope: bytes, result: Acquired | None) -> None:
+        """Note the granted locks, and want them if there is a `result`. The reply may assign the snapshot."""
+        modes, is_first = message.modes, message.since_ts == TIMESTAMP_MAX
         self.latest_ts = max(self.latest_ts, reply.read_ts)
+        granted = []
         for key, found in zip(message.keys, reply.states, strict=False):
             if found == SKIPPED:
                 continue
-            held, result.exists[key] = self._held.get(key, 0), bool(found & PRESENT)
-            result.is_stale |= bool(found & CHANGED)
+            held = self._held.get(key, 0)
+            if result is not None:
+                result.exists[key] = bool(found & PRESENT)
+                result.is_stale |= bool(found & CHANGED)
             if modes == KEY_SHARE and not found & PRESENT:  # There is nothing to protect.
                 self._held[key], self._unwanted[key] = held, None
                 continue
             if not held & SHARE:
-                self._valid_from[key] = reply.read_ts if found & CHANGED else message.since_ts
+                self._valid_from[key] = reply.read_ts if found & CHANGED or is_first else message.since_ts
             self._held[key], self._scopes[scope] = held | modes, self._scopes.get(scope, 0) | modes
-            self._want(key, modes, result)
+            granted.append(key)
+        if is_first:
+            self._state.accept_read_ts(reply.read_ts)
+        if result is not None:
+            result.is_stale |= reply.waited and not is_first
+            for key in granted:
+                self._want(key, modes, result)
 
     def _want(self, key: bytes, modes: int, result: Acquired) -> None:
         state, earlier = self._state, self.wanted.get(key, 0)
@@ -192,7 +229,7 @@ class HeldLocks:
         if not self._held.get(key, 0) & ~(earlier | modes):
             self._unwanted.pop(key, None)
         result.keys.append(key)
-        result.is_stale |= self._valid_from.get(key, 0) > state.start_ts
+        result.is_stale |= self._valid_from.get(key, 0) > state.start_ts > 0
 
     # -- Keeping and releasing them ----------------------------------------------------------------------------------
 
@@ -267,10 +304,8 @@ class HeldLocks:
         """Check at the attempt's snapshot that the locks have protected their keys, and add those to its read set."""
         state = self._state
         keys = {key: modes for key, modes in self.wanted.items() if not modes & PREFIX_MODES}
-        since_ts = {key: self._valid_from[key] if modes & SHARE else state.start_ts for key, modes in keys.items()}
-        for key, found in (
-            yield from requests.check_keys(self._router, since_ts, state.start_ts, state.timeout)
-        ).items():
+        since_ts = {key: self._valid_from[key] if modes & SHARE else TIMESTAMP_MAX for key, modes in keys.items()}
+        for key, found in (yield from requests.check_keys(self._router, since_ts, state)).items():
             if found & CHANGED or (keys[key] == KEY_SHARE and not found & PRESENT):
                 raise conflict_error(key)
         state.reads.update(dict.fromkeys(keys))

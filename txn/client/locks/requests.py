@@ -12,6 +12,7 @@ from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.locks.locker import Locker
+from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
     KeysLocked,
     LockBlocked,
@@ -68,7 +69,7 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[K
             message.at, message, database.timeout, follow_range_change=False, rpc_timeout=LOCK_RPC_SECONDS
         )
         reply = result.reply
-        if type(reply) is KeysLocked:
+        if isinstance(reply, KeysLocked):
             router.observe_timestamp(reply.read_ts)
             return reply.replace(waited=True) if waited else reply
         if reply is MOVED:
@@ -82,24 +83,32 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[K
             raise Deadlock(key, cycle)
 
 
-def check_keys(router: Router, since_ts: Mapping[bytes, int], read_ts: int, timeout: float) -> Coro[dict[bytes, int]]:
-    """Return the states of `CheckKeys` for the keys of `since_ts`. Raises Aborted or Unavailable."""
+def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -> Coro[dict[bytes, int]]:
+    """Return the states of `CheckKeys` for the keys of `since_ts`, at the attempt's snapshot, which this may assign.
+
+    Raises Aborted or Unavailable.
+    """
     states: dict[bytes, int] = {}
 
     def check(keys: tuple[bytes, ...]) -> Coro[None]:
         while keys:
-            batch = yield from first_batch(router, keys, 0, timeout)
-            query = CheckKeys(batch, tuple([since_ts[key] for key in batch]), read_ts)
-            result = yield from router.call(batch[0], query, timeout, follow_range_change=False)
+            batch = yield from first_batch(router, keys, 0, state.timeout)
+            query = CheckKeys(batch, tuple([since_ts[key] for key in batch]), state.start_ts)
+            result = yield from router.call(batch[0], query, state.timeout, follow_range_change=False)
             if type(result.reply) is KeysChecked:
+                state.accept_read_ts(result.reply.read_ts)
                 states.update(zip(batch, result.reply.states, strict=True))
                 keys = keys[len(batch) :]
             elif result.reply is not MOVED:
                 raise _failure(result)
 
     keys = sorted(since_ts)
-    ranges = yield from _ranges_of(router, keys, (), timeout)
-    yield from Gather(tuple([check(tuple(_within(keys, each))) for each in ranges]))
+    ranges = yield from _ranges_of(router, keys, (), state.timeout)
+    if len(ranges) == 1 and state.before_snapshot is None:
+        yield from check(tuple(keys))
+    else:
+        yield from state.ensure_start_ts()
+        yield from Gather(tuple([check(tuple(_within(keys, each))) for each in ranges]))
     return states
 
 

@@ -3,7 +3,7 @@
 - `snapshot_time`: the choice of a snapshot's timestamp.
 - `replica_selector`: follower reads from the nearest replica.
 - `read_ahead`: the pages of a long scan that are fetched early, from several ranges at once.
-- `pair`: two keys of different ranges in one round trip, outside a transaction.
+- `pinned`: a key that rarely changes, and that most snapshots therefore need not read.
 - `count`: the count of a span, in several ranges at once.
 - `compute`: a program over the values of a span, in several ranges at once.
 """

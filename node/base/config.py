@@ -72,6 +72,8 @@ LEADER_WAIT_SECONDS: Final = 0.4
 BATCH_WAIT_SECONDS: Final = 0.01
 # How long to wait for follow-up commands, as a fraction of the previous batch's latency.
 BATCH_WAIT_FRACTION: Final = 0.5
+# How long a command that no one waits for is held, in case another one comes with which it can be replicated.
+RIDE_WAIT_SECONDS: Final = 0.01
 # The free disk space below which commands are rejected. On a small disk the limit is an eighth of its size.
 FREE_BYTES_MIN: Final = 64 << 20
 DISK_SPACE_POLL_SECONDS: Final = 1.0

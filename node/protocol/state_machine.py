@@ -103,10 +103,14 @@ class Proposal(FastStruct):
 
     Adjacent proposals with the same `combine` function may share an entry (node/replica/proposal_batch.py). It is
     called with two or more (proposal, request) pairs, and returns the entry's body and its message.
+
+    A command that `can_wait` has registered nothing. The leader may admit it again a little later, so that it shares
+    the replication of another command.
     """
 
     header: bytes
     combine: Callable[[Sequence[Any]], tuple[bytes, BatchedCommand]] | None = None
+    can_wait: bool = False
 
 
 @dataclass(slots=True)

@@ -17,6 +17,7 @@ from argosy.node.base.config import (
     LEADER_WAIT_SECONDS,
     PARKED_REQUESTS_MAX,
     REQUEST_TIMEOUT_SECONDS,
+    RIDE_WAIT_SECONDS,
 )
 from argosy.node.protocol.events import GroupRecord
 from argosy.node.protocol.messages import OVERLOADED, Busy, Done, NotLeader, ReadIndexGrant
@@ -104,6 +105,7 @@ class PendingRequests:
 # The wait token of requests that arrive before a new leader has applied an entry of its own term (rule L1).
 LEADER_READY_TOKEN: Final = ("serves",)
 LEADER_KNOWN_TOKEN: Final = ("led",)  # The wait token of queries that arrive while no leader is known.
+NEXT_ENTRY_TOKEN: Final = ("ride",)  # The wait token of commands that wait for another to be proposed.
 
 
 class Replica:
@@ -232,12 +234,21 @@ class Replica:
             return
         outcome = machine.admit(request, store.now)
         if type(outcome) is Proposal:
-            self.pending().unproposed.append((outcome, request))
+            if outcome.can_wait and self._may_hold(request):
+                self.park(request, Wait(NEXT_ENTRY_TOKEN, timeout=RIDE_WAIT_SECONDS))
+            else:
+                self.pending().unproposed.append((outcome, request))
         elif type(outcome) is Answer:
             store.reply(request, outcome.reply)
         else:
             assert type(outcome) is Wait, "admit must return Proposal, Answer or Wait"
             self.park(request, outcome)
+
+    def _may_hold(self, request: Request) -> bool:
+        """Return whether a command is recent, has no other to go with, and cannot be holding up a parked request."""
+        pending = self.pending()
+        is_alone = not pending.unproposed and self.parked_count == len(pending.parked.get(NEXT_ENTRY_TOKEN, ()))
+        return is_alone and self.store.now < request.arrived_at + RIDE_WAIT_SECONDS / 2
 
     def _read(self, request: Request) -> None:
         store, machine = self.store, self.machine
@@ -277,6 +288,8 @@ class Replica:
         if wait.coroutine is not None and token not in pending.running_tokens:
             pending.running_tokens.add(token)
             self.store.start_task(wait.coroutine, lambda _, __: self._on_wait_task_done(token))
+        if token is not NEXT_ENTRY_TOKEN:
+            self.unpark(NEXT_ENTRY_TOKEN)
 
     def _on_wait_task_done(self, token: Hashable) -> None:
         self.pending().running_tokens.discard(token)
@@ -322,6 +335,8 @@ class Replica:
         self._sync_role(pending)
         while True:
             if pending.unproposed:
+                if pending.parked:
+                    self.unpark(NEXT_ENTRY_TOKEN)
                 self._propose()
             if pending.queued_reads:
                 self._start_read_round()

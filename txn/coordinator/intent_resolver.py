@@ -50,6 +50,7 @@ KEYS_PER_LIVENESS_PERIOD = 30_000  # The owner gets one more liveness timeout fo
 # A write set larger than this is resolved as a whole. In a smaller one, the other intents are left to their owner or to
 # the requests that meet them.
 EAGER_RESOLVE_THRESHOLD = 16
+ONE_ROUND_KEYS_MAX = 64  # The intents of a write set up to this size are all resolved at once.
 # How many transactions to remember that had an intent left after their primary intent, which lists the write set, was
 # gone.
 ORPHANS_MAX = 64
@@ -188,12 +189,14 @@ class IntentResolver:
     def resolve_all(self, txns: Sequence[FinalizedTxn]) -> Coro[list[FinalizedTxn]]:
         """Resolve the intents of several transactions, batched by range. Returns the transactions that failed.
 
-        A transaction's primary, which is its first key, is resolved only after all its other keys (rule X4).
+        The primary of a large transaction, which is its first key, is resolved after all others. Until then, its intent
+        tells a resolver which keys remain (rule X6).
         """
-        secondaries = [(key, each) for each in txns for key in each.keys[1:]]
-        failed = set((yield from self._resolve_items(secondaries)) if secondaries else ())
-        primaries = [(each.keys[0], each) for each in txns if each.txn_id not in failed]
-        failed.update((yield from self._resolve_items(primaries)))
+        large = [each for each in txns if len(each.keys) > ONE_ROUND_KEYS_MAX]
+        items = [(key, each) for each in txns for key in each.keys[len(each.keys) > ONE_ROUND_KEYS_MAX :]]
+        failed = set((yield from self._resolve_items(items)))
+        if primaries := [(each.keys[0], each) for each in large if each.txn_id not in failed]:
+            failed.update((yield from self._resolve_items(primaries)))
         return [each for each in txns if each.txn_id in failed]
 
     def _resolve_items(self, items: list[ResolveItem]) -> Coro[list[bytes]]:

@@ -19,6 +19,8 @@ from argosy.txn.evaluation import intents
 from argosy.txn.protocol.replies import IntentMissing, RollbackRefused, RolledBack, StartTsTooOld, TxnRecordResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, is_valid_txn_id, require
 
+WAITING_KEYS_MAX = 256  # A larger resolution is worth its own replication, and more usually follow it.
+
 
 class ResolutionCommand(RangeCommand):
     """The base class of commands that finish a transaction.
@@ -173,6 +175,13 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys are in [start, end)."""
         return start <= min(self.keys) and max(self.keys) < end
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Propose the command. A small one can wait for the range's next entry, unless it is watched (rule X6)."""
+        outcome = ResolutionCommand.admit(self, machine, request, now)
+        if type(outcome) is Proposal:
+            outcome.can_wait = len(self.keys) <= WAITING_KEYS_MAX and machine.mvcc.observer is None
+        return outcome
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
         """Resolve the intents. A key without an intent of its transaction has already been resolved (rule X5)."""

@@ -7,6 +7,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.routing.batching import KEYS_IN_FLIGHT
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.coordinator import intent_resolver
 from argosy.txn.coordinator.intent_resolver import (
     EAGER_RESOLVE_THRESHOLD,
     KEYS_PER_LIVENESS_PERIOD,
@@ -193,7 +194,7 @@ def test_garbage_collected_transaction_has_an_unknown_outcome(replies):
 
 
 @pytest.mark.parametrize("extra_keys", [0, 1])
-def test_large_write_set_is_resolved_eagerly_with_primary_last(extra_keys):
+def test_large_write_set_is_resolved_eagerly_with_primary_last(extra_keys, primary_last):
     """If the owner is dead, a scan that resolved the intents one at a time would take minutes."""
     keys = (PRIMARY, *(b"\x10k%02d" % number for number in range(EAGER_RESOLVE_THRESHOLD - 1 + extra_keys)))
     harness = RouterHarness(scripted_responder(TxnStatusResponse(COMMIT_TS, primary_intent(keys=keys)), *[Done()] * 3))
@@ -224,7 +225,7 @@ def test_second_orphaned_intent_triggers_a_scan_for_the_rest():
     assert not harness.messages(ScanIntents), "a single orphaned intent is usually the last one"
     harness.run(resolver.resolve(intents[1]))
     resolved = [each.keys for each in harness.messages(ResolveIntents)]
-    assert resolved == [(keys[number],) for number in (0, 1, 4, 3, 5)]
+    assert resolved == [(keys[0],), (keys[1],), (keys[3], keys[4]), (keys[5],)]
     assert [each.start for each in harness.messages(ScanIntents)] == [keys[1], keys[5], Z]
 
 
@@ -335,7 +336,20 @@ def test_failed_resolution_pauses_so_waiters_do_not_spin(replies):
     assert harness.coroutines.now == pytest.approx(RESOLVE_RETRY_SECONDS)
 
 
-def test_x4_primary_is_resolved_only_after_all_other_keys():
+def test_x6_small_write_set_is_resolved_in_one_round():
+    harness = RouterHarness(scripted_responder(Done(), Done()), make_range(1, end=b"\x10j"), make_range(2, b"\x10j"))
+    txn = FinalizedTxn((PRIMARY, b"\x10b", K, Z), TXN_ID, START_TS, COMMIT_TS)
+    assert not harness.run(IntentResolver(harness.router).resolve_all([txn]))
+    assert [each.keys for each in harness.messages()] == [(PRIMARY, b"\x10b"), (K, Z)]
+
+
+@pytest.fixture
+def primary_last(monkeypatch):
+    """Let every write set of several keys count as large."""
+    monkeypatch.setattr(intent_resolver, "ONE_ROUND_KEYS_MAX", 1)
+
+
+def test_x6_primary_of_a_large_write_set_is_resolved_only_after_all_other_keys(primary_last):
     harness = RouterHarness(
         scripted_responder(Done(), Done(), Done()), make_range(1, end=b"\x10j"), make_range(2, b"\x10j")
     )
@@ -349,7 +363,7 @@ def test_x4_primary_is_resolved_only_after_all_other_keys():
     assert (PRIMARY,) not in [each.keys for each in harness.messages()]
 
 
-def test_intents_are_resolved_on_both_sides_of_a_split():
+def test_intents_are_resolved_on_both_sides_of_a_split(primary_last):
     sides = (make_range(1, end=b"\x10j", range_version=2), make_range(2, b"\x10j", range_version=2))
     harness = RouterHarness(scripted_responder(EpochNotMatch(sides), Done(), Done(), Done()))
     assert not harness.run(

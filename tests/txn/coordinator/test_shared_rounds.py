@@ -1,0 +1,69 @@
+"""Resolutions that share the replication of a range's next entry (rule X6). All times are simulated."""
+
+import pytest
+
+import argosy.testing
+from argosy.node.replica import replica
+from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
+
+pytestmark = pytest.mark.usefixtures("calm_network")
+
+
+@pytest.fixture
+def rounds(monkeypatch):
+    """Return the commands of each round of replication. A resolution waits for up to 10 s in these tests."""
+    found, propose = [], replica.Replica._propose
+
+    def record(self):
+        names = [type(request.message).__name__ for _, request in self.pending().unproposed]
+        if "Prewrite" in names or "ResolveIntents" in names:
+            found.append(sorted(names))
+        propose(self)
+
+    monkeypatch.setattr(replica.Replica, "_propose", record)
+    monkeypatch.setattr(replica, "RIDE_WAIT_SECONDS", 10.0)
+    return found
+
+
+async def write(cluster, *keys):
+    async with cluster.database.transaction() as tx:
+        for key in keys:
+            tx.put(key, "1")
+    await cluster.run_for(0.1)
+
+
+async def two_ranges(cluster):
+    await cluster.split("m")
+    await cluster.run_for(3.0)
+    await cluster.database.get_many(["a", "z"])
+
+
+def test_resolution_rides_with_the_next_entry(rounds):
+    async def main(cluster):
+        await two_ranges(cluster)
+        await write(cluster, "a", "b", "y")
+        await write(cluster, "c", "z")
+        assert rounds == [["Prewrite"]] * 2 + [["Prewrite", "ResolveIntents"]] * 2
+
+    argosy.testing.run(main, seed=1)
+
+
+def test_request_that_meets_the_intent_ends_the_wait(rounds):
+    async def main(cluster):
+        await two_ranges(cluster)
+        await write(cluster, "a", "z")
+        started_at = cluster.now
+        assert await cluster.database.get("a") == b"1"
+        assert rounds[2:] == [["ResolveIntents"]] and cluster.now - started_at < WAIT_DIE_GRACE_SECONDS
+
+    argosy.testing.run(main, seed=1)
+
+
+def test_resolution_goes_alone_when_no_entry_follows(rounds, monkeypatch):
+    async def main(cluster):
+        await two_ranges(cluster)
+        monkeypatch.setattr(replica, "RIDE_WAIT_SECONDS", 0.01)
+        await write(cluster, "a", "z")
+        assert rounds == [["Prewrite"]] * 2 + [["ResolveIntents"]] * 2
+
+    argosy.testing.run(main, seed=1)

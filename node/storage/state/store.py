@@ -32,6 +32,10 @@ from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.storage.state.writer_process import ERROR_TYPES, WriterCommand, WriterResponse, encode_pipe_frame
 
 FLUSH_ROWS = 100_000  # A memtable with this many rows is flushed, unless the previous flush is still running.
+# Large rows are flushed at a quarter of a full WAL, so that their log entries are compacted before a checkpoint has to
+# copy them. Small rows share pages, which frequent commits would rewrite at the cost of all that this saves.
+EARLY_FLUSH_BYTES = 4 << 20
+EARLY_FLUSH_ROW_BYTES = 2 << 10
 FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.
 RELEASE_ROWS = 2000  # The number of retired rows that one `pump` frees, in about 0.3 ms.
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
@@ -235,8 +239,12 @@ class StateStore(StateReader):
     def _send_rows(self) -> None:
         if self._group_ids and (len(self._keys) >= FRAME_ROWS or not self._writer_has_rows):
             self._push_rows_frame()
-        if (self._commit_requested or self.active_row_count() >= FLUSH_ROWS) and self.memtable_count() == 1:
+        if self.memtable_count() == 1 and (self._commit_requested or self._is_worth_flushing()):
             self._flush_active()
+
+    def _is_worth_flushing(self) -> bool:
+        rows, size = self.active_row_count(), self._writer.unacked_bytes
+        return rows >= FLUSH_ROWS or (size >= EARLY_FLUSH_BYTES and 0 < rows * EARLY_FLUSH_ROW_BYTES <= size)
 
     def _push_rows_frame(self) -> None:
         """Queue the finished batches for the writer as one frame."""

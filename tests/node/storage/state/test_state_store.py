@@ -83,6 +83,17 @@ def test_split_key_of_rows_on_disk_is_in_the_middle(state: StateStore, monkeypat
     assert keys[485] < key < keys[515]
 
 
+@pytest.mark.parametrize("row_bytes", [100, 4_000])
+def test_only_large_rows_are_flushed_early(state: StateStore, monkeypatch: pytest.MonkeyPatch, row_bytes: int) -> None:
+    monkeypatch.setattr(state_module, "EARLY_FLUSH_BYTES", 30_000)
+    monkeypatch.setattr(state_module, "FRAME_ROWS", 1)
+    count = 40_000 // row_bytes
+    state.put_many([b"k%04d" % number for number in range(count)], b"\1", [bytes(row_bytes)] * count)
+    state.commit_batch(1, 1, b"state")
+    state.pump()
+    assert state.active_row_count() == (count if row_bytes == 100 else 0)
+
+
 def test_bootstrap_is_durable_immediately(path: Path) -> None:
     state = StateStore(path, print)
     state.bootstrap([(b"a", b"\1", b"x"), (b"b", b"\1", b"y")], {0: (0, b"control"), 1: (5, b"range")})

@@ -8,7 +8,7 @@ never recomputes one from the stored rows without comparing first, so later writ
 Segments are independent of ranges, and each node has its own. Splitting or merging a range changes no digest.
 """
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, islice
 from operator import itemgetter, lt
@@ -198,13 +198,14 @@ class DigestingRowWriter:
 
     def _write_run(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
         """Store rows in one segment, and replace it by half-full ones. Its old rows are verified first."""
-        old_rows = dict(zip(*self._verified_segment(segment), strict=True))
+        old_keys, old_rows = self._verified_segment(segment)
         self._rows.putmulti(zip(keys, rows, strict=True))
-        if old_rows:
-            old_rows.update(zip(keys, rows, strict=True))
-            keys = sorted(old_rows)
-            rows = list(map(old_rows.__getitem__, keys))
-        self._divide(segment, keys, rows)
+        low, high = bisect_left(old_keys, keys[0]), bisect_right(old_keys, keys[-1])
+        if low < high:
+            merged = dict(zip((*old_keys[low:high], *keys), (*old_rows[low:high], *rows), strict=True))
+            keys = sorted(merged)
+            rows = list(map(merged.__getitem__, keys))
+        self._divide(segment, [*old_keys[:low], *keys, *old_keys[high:]], [*old_rows[:low], *rows, *old_rows[high:]])
 
     def _divide(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
         """Replace a segment by half-full ones. It has these rows, whose checksums are known to be right."""

@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from functools import partial
+from operator import lt
 from pathlib import Path
 from typing import Any, cast
 from zlib import crc32
@@ -116,14 +117,16 @@ def encode_chunk(lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes])
 
 
 def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[bytes, ...], tuple[bytes, ...]]:
-    """Return a chunk's columns. Raises `Malformed` if it is corrupt or has keys outside [first, last)."""
+    """Return a chunk's columns. Raises `Malformed` if it is corrupt, unsorted or has keys outside [first, last)."""
     body = memoryview(chunk)[4:]
     if crc32(body) != int.from_bytes(chunk[:4], "big"):
         raise Malformed(f"a snapshot chunk of {len(chunk)} bytes has a wrong checksum")
     lengths, keys, values = _decode_columns(body)
     if not len(lengths) == len(keys) == len(values):
         raise Malformed("a snapshot chunk has columns of different lengths")
-    if keys and not (first <= min(keys) and max(keys) < last):
+    if not all(map(lt, keys, keys[1:])):
+        raise Malformed("a snapshot chunk has rows that are out of order")
+    if keys and not (first <= keys[0] and keys[-1] < last):
         raise Malformed("a snapshot chunk has rows outside its span")
     return lengths, keys, values
 
@@ -137,7 +140,7 @@ def _encode_uint64(value: int) -> bytes:
 
 def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None]) -> None:
     keys = sorted(rows)
-    writer.write_columns(keys, list(map(rows.__getitem__, keys)))
+    writer.write_columns(keys, list(rows.values() if keys == list(rows) else map(rows.__getitem__, keys)))
 
 
 class StateCommitter:
@@ -296,7 +299,7 @@ class StateCommitter:
             writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)
-                _write_sorted(writer, dict(zip(keys, encode_rows(keys, lengths, values), strict=True)))
+                writer.write_columns(keys, list(encode_rows(keys, lengths, values)))
             replica_states = dict(tombstones)
             self._put_metadata(
                 transaction,

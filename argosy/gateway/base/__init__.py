@@ -4,6 +4,7 @@
 - `context`: `Gateway`, with the connection to the cluster and the log.
 - `log`: the log, which the node uses too.
 - `certificate`: the node's certificate, for a TLS server.
+- `channel`: a client's socket with optional TLS, for the protocols that avoid tasks.
 - `server`: an HTTP server with limits and TLS.
 - `asgi`: simple requests and responses, and an application that routes them.
 - `workers`: the files that the SQL workers of a machine share.

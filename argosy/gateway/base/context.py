@@ -40,11 +40,14 @@ class NodeConnection(ClusterConnection):
     def _dial(self, node: int, address: str, now: float) -> None:
         super()._dial(node, self._config.node_address if node in (SEED_NODE, self._config.node) else address, now)
 
-    def watch(self, descriptor: int, read: Callable[[], None]) -> None:
-        """Call `read`, which must not raise, whenever a socket is readable. Call `unwatch` before closing it."""
+    def watch(self, descriptor: int, read: Callable[[], None], burst: bool = True) -> None:
+        """Call `read`, which must not raise, whenever a socket is readable. Call `unwatch` before closing it.
+
+        A protocol that needs trio's tasks to answer must turn `burst` off, because a burst keeps them waiting.
+        """
 
         def on_ready() -> None:
-            self._has_input = self._is_reading = True
+            self._has_input, self._is_reading = self._has_input or burst, True
             read()
             self._is_reading = False
 

@@ -83,4 +83,4 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
         routes = _Routes(services, nursery)
         for task in (services.cluster.publish, services.cluster.monitor_leader, routes.dispatcher.sweep):
             nursery.start_soon(restarting, gateway.log, task)
-        await serve_rpc(listener, certificate, routes.on_request)
+        await serve_rpc(listener, gateway.connection, certificate, routes.on_request)

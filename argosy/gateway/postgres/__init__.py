@@ -6,7 +6,6 @@ The drivers, under trio:
 - `connection`: one logged-in client, with its timers and its cancellation.
 - `login`: the startup of a connection, up to the proof of its password.
 - `siblings`: shares the connections and the cancel requests with the machine's other workers.
-- `channel`: a socket with optional TLS.
 - `threads`: the long work that cannot pause, such as parsing and planning a large statement.
 - `preemption`: the turns of long statements, and pauses inside slow expressions.
 - `housekeeping`: returns memory to the system when the process is idle.

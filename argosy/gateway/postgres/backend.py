@@ -254,10 +254,10 @@ class Backend:
         self._set_timer(0.0)
         if kind == _READY:
             self._write_ready()
-        elif kind in (framing.QUERY, framing.FUNCTION_CALL, *_ENDINGS):
+        elif kind in (framing.QUERY, framing.FUNCTION_CALL) or kind in _ENDINGS:
             self._skips_to_sync = False
             steps.appendleft((_READY, b""))
-        elif kind == _STATEMENT or (steps and kind in (None, *_COPY_MESSAGES)):
+        elif kind == _STATEMENT or (steps and (kind is None or kind in _COPY_MESSAGES)):
             while steps[0][0] != _END_OF_QUERY:
                 steps.popleft()
         else:

@@ -12,11 +12,11 @@ from typing import Any, Final
 import trio
 
 from argosy.gateway.access.logins import Logins
+from argosy.gateway.base.channel import Channel, Disconnected
 from argosy.gateway.base.containment import contained, log_internal_error
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.log import origin_of
 from argosy.gateway.postgres.backend import Backend
-from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.login import Client
 from argosy.gateway.postgres.preemption import Preemption
 from argosy.gateway.postgres.threads import Threads, set_signal

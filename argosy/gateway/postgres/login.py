@@ -6,9 +6,9 @@ from typing import Final
 
 from argosy.gateway.access.logins import Logins, LoginThrottled
 from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.base.channel import Channel, Disconnected
 from argosy.gateway.postgres import backend_messages as out
 from argosy.gateway.postgres import frontend_messages as frontend
-from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.framing import HEADER, TERMINATE
 from argosy.gateway.postgres.scram import ScramExchange
 from argosy.node.base.permissions import NAMELESS, is_user_name

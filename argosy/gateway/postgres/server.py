@@ -12,10 +12,10 @@ import trio
 
 from argosy.gateway.access.logins import Logins
 from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.base.channel import Channel, Disconnected, accept
 from argosy.gateway.base.containment import contained, restarting
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.postgres.backend_messages import error_response
-from argosy.gateway.postgres.channel import Channel, Disconnected
 from argosy.gateway.postgres.connection import CONNECTION, Connection, Shared
 from argosy.gateway.postgres.databases import Databases
 from argosy.gateway.postgres.housekeeping import return_memory
@@ -37,7 +37,6 @@ from argosy.txn.protocol.errors import Unavailable
 STARTING_MAX: Final = 1_000  # With this many connections not logged in, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
 ACCESS_CHECK_SECONDS: Final = 1.0
-ACCEPT_RETRY_SECONDS: Final = 0.1  # the pause when the process has no file descriptor left
 ENGINES_MAX: Final = 32  # At most this many engines keep their caches without a connection.
 
 
@@ -53,15 +52,9 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
         while True:
             await trio.lowlevel.wait_readable(listener)
             await server.siblings.defer_to_idler()
-            try:
-                accepted, address = listener.accept()
-            except BlockingIOError:
-                continue
-            except OSError:
-                await trio.sleep(ACCEPT_RETRY_SECONDS)
-                continue
-            server.siblings.count_connections(1)
-            nursery.start_soon(server.serve_connection, accepted, address[0])
+            if (accepted := await accept(listener)) is not None:
+                server.siblings.count_connections(1)
+                nursery.start_soon(server.serve_connection, *accepted)
 
 
 def _role_of(user: User, rules: AccessRules) -> Role:
@@ -129,8 +122,7 @@ class _Server:
             except Exception as error:
                 self._shared.log_internal_error(error)
                 channel.write(error_response(SqlError("XX000", "internal error"), "FATAL"))
-            finally:
-                self.siblings.count_connections(-1)
+        self.siblings.count_connections(-1)
 
     async def _log_in(self, channel: Channel) -> Client | CancelRequest:
         if len(self._starting) >= STARTING_MAX:

@@ -1,21 +1,27 @@
-"""The sockets of the RPC server. A connection speaks HTTP/2 if it starts with the preface, and otherwise HTTP/1.1."""
+"""The sockets of the RPC server. A connection speaks HTTP/2 if it starts with the preface, and otherwise HTTP/1.1.
+
+The gateway's connection to the cluster polls the sockets, and one task sends the output of all of them. A call
+therefore wakes no task of its own, unless its client reads slowly.
+"""
 
 import logging
 import socket
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
+from math import inf
 from typing import Final
 
 import trio
 from trio.lowlevel import ParkingLot
 
 from argosy.gateway.base.certificate import ServerCertificate
+from argosy.gateway.base.channel import Channel, Disconnected, accept
+from argosy.gateway.base.context import NodeConnection
 from argosy.gateway.rpc.exchange import Connection, Exchange, Peer
-from argosy.gateway.rpc.h2_state import PREFACE
+from argosy.gateway.rpc.frames import PREFACE
 from argosy.gateway.rpc.http1 import Http1Connection
 from argosy.gateway.rpc.http2 import Http2Connection, StreamCount
-from argosy.node.base.errors import Malformed
 from argosy.node.base.permissions import NODE_CERTIFICATE
 from argosy.node.transport.tls import TlsPipe
 
@@ -23,7 +29,6 @@ ALPN_PROTOCOLS: Final = ["h2", "http/1.1"]
 CONNECTIONS_MAX: Final = 4_096
 OPENING_SECONDS: Final = 20.0  # for the TLS handshake and the first bytes after it
 CLOSING_SECONDS: Final = 2.0  # for the client to read the last output
-READ_BYTES: Final = 64 << 10
 # The kernel closes the connection of a vanished client after 60 s of silence and 6 probes.
 KEEPALIVE_OPTIONS: Final = {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
 
@@ -32,120 +37,166 @@ _log = logging.getLogger("argosy.gateway")
 
 
 class _Client:
-    """One connection, with a task for each direction. What one pass of the scheduler has produced is sent at once."""
+    """One connection. Its task opens it, and then only waits while the kernel has no room for its output."""
 
-    def __init__(self, stream: trio.SocketStream, tls: TlsPipe | None) -> None:
+    def __init__(self, channel: Channel, server: "_Server") -> None:
         self.scope = trio.CancelScope()
-        self.connection: Connection | None = None
-        self._stream, self._tls = stream, tls
-        self._reader, self._writer = ParkingLot(), ParkingLot()
+        self.connection: Connection | None = None  # It is set while the client is served.
+        self._channel, self._server = channel, server
+        self._task = ParkingLot()
+        self._is_reading = False
 
-    async def run(self, on_request: OnRequest, streams: StreamCount) -> None:
-        """Serve until the client is gone or has broken the protocol."""
+    async def run(self) -> None:
+        """Serve until the client is gone or has broken the protocol. Raises Disconnected or OSError."""
+        channel, server = self._channel, self._server
         self.scope.deadline = trio.current_time() + OPENING_SECONDS
         with self.scope:
             data = b""
             while len(data) < len(PREFACE) and PREFACE.startswith(data):
-                data += await self._receive_opening()
-            self.scope.deadline = float("inf")
-            hooks = partial(on_request, self._peer()), self._writer.unpark_all
-            connection = Http2Connection(*hooks, streams) if data.startswith(PREFACE) else Http1Connection(*hooks)
+                data += await channel.receive()
+            self.scope.deadline = inf
+            hooks = partial(server.on_request, self._peer()), partial(server.schedule_flush, self)
+            is_http2 = data.startswith(PREFACE)
+            connection = Http2Connection(*hooks, server.streams) if is_http2 else Http1Connection(*hooks)
             self.connection = connection
             try:
-                async with trio.open_nursery() as nursery:
-                    nursery.start_soon(self._write, connection)
-                    await self._read(connection, data.removeprefix(PREFACE))
+                connection.receive(data.removeprefix(PREFACE))
+                while True:
+                    self.flush()
+                    if not channel.unsent:
+                        await self._task.park()
+                    await channel.drain()
             finally:
+                self.connection = None
+                self._set_reading(False)
                 connection.close()
 
     def _peer(self) -> Peer:
-        host, tls = self._stream.socket.getpeername()[0], self._tls
+        host, tls = self._channel.host, self._channel.tls
         if tls is None or tls.peer_certificate() is None:
             return Peer(host)
         return Peer(host, NODE_CERTIFICATE if tls.peer_is_node() else tls.peer_user())
 
-    async def _receive_opening(self) -> bytes:
-        try:
-            return await self._receive()
-        finally:
-            if self._tls is not None and (handshake := self._tls.outgoing()):  # After a failure, this is the alert.
-                await self._stream.send_all(handshake)
+    def _set_reading(self, is_reading: bool) -> None:
+        if is_reading and not self._is_reading:
+            self._server.poller.watch(self._channel.fileno(), self._on_readable, burst=False)
+        elif self._is_reading and not is_reading:
+            self._server.poller.unwatch(self._channel.fileno())
+        self._is_reading = is_reading
 
-    async def _receive(self) -> bytes:
-        data = await self._stream.socket.recv(READ_BYTES)
-        if not data:
-            raise trio.BrokenResourceError
-        return data if self._tls is None else self._tls.receive(data)
-
-    async def _read(self, connection: Connection, data: bytes) -> None:
+    def _on_readable(self) -> None:
         # After a violation this keeps reading. Closing a socket with unread input could discard the explanation.
-        while True:
-            connection.receive(data)
+        try:
+            if (connection := self.connection) is not None:
+                connection.receive(self._channel.receive_nowait())
+                self._set_reading(connection.wants_input)
+        except Exception as error:
+            self._fail(error)
+
+    def flush(self) -> None:
+        """Send as much output as the kernel takes, and leave the rest to the task. This does not raise."""
+        connection, channel = self.connection, self._channel
+        if connection is None or self.scope.cancel_called:
+            return
+        try:
+            while not channel.unsent and not channel.is_broken:
+                connection.refill()
+                if not connection.output:
+                    break
+                data, connection.output = connection.output, bytearray()
+                channel.write(data)
+            if channel.is_broken:
+                raise Disconnected
+            self._set_reading(connection.wants_input)
             if connection.is_closing:
-                self._limit_closing()
-            while not connection.wants_input:
-                await self._reader.park()
-            data = await self._receive()
-
-    async def _write(self, connection: Connection) -> None:
-        while True:
-            connection.refill()
-            self._reader.unpark_all()
-            if connection.output:
-                data, connection.output = bytes(connection.output), bytearray()
-                if self._tls is not None:
-                    self._tls.send(data)
-                    data = self._tls.outgoing()
-                await self._send(data)
+                self.scope.deadline = min(self.scope.deadline, trio.current_time() + CLOSING_SECONDS)
+            if channel.unsent:
+                self._task.unpark_all()
             elif connection.is_closing:
-                self._limit_closing()
-                await self._stream.send_eof()
-                return
-            else:
-                await self._writer.park()
+                channel.end_output()
+        except Exception as error:
+            self._fail(error)
 
-    async def _send(self, data: bytes) -> None:
-        sent = await self._stream.socket.send(data)
-        if sent < len(data):
-            await self._stream.send_all(memoryview(data)[sent:])
-
-    def _limit_closing(self) -> None:
-        self.scope.deadline = min(self.scope.deadline, trio.current_time() + CLOSING_SECONDS)
+    def _fail(self, error: Exception) -> None:
+        _log_unexpected(error)
+        self._set_reading(False)
+        self.scope.cancel()
 
 
-def _keep_alive(stream: trio.SocketStream) -> None:
-    stream.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+def _log_unexpected(error: Exception) -> None:
+    if not isinstance(error, Disconnected | OSError):
+        _log.warning("the gateway closed a connection after an error", exc_info=error)
+
+
+def _keep_alive(accepted: socket.socket) -> None:
     for name, value in KEEPALIVE_OPTIONS.items():
         with suppress(AttributeError):  # macOS lacks some of them.
-            stream.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+            accepted.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
-async def serve_rpc(listener: socket.socket, certificate: ServerCertificate | None, on_request: OnRequest) -> None:
-    """Serve until cancelled. At the limit, a new connection displaces the oldest idle one, or else is closed."""
-    clients: dict[_Client, None] = {}  # oldest first
-    streams = StreamCount()
+class _Server:
+    """The connections of one listener."""
 
-    async def serve_connection(stream: trio.SocketStream) -> None:
-        if len(clients) >= CONNECTIONS_MAX:
-            idle = next((each for each in clients if each.connection is None or each.connection.is_idle), None)
+    def __init__(self, poller: NodeConnection, certificate: ServerCertificate | None, on_request: OnRequest) -> None:
+        self.poller, self.on_request, self.streams = poller, on_request, StreamCount()
+        self._certificate = certificate
+        self._clients: dict[_Client, None] = {}  # oldest first
+        self._unflushed: dict[_Client, None] = {}
+        self._flusher = ParkingLot()
+
+    def schedule_flush(self, client: _Client) -> None:
+        """Have the client's output sent, together with all else that this pass of the scheduler produces."""
+        if not self._unflushed:
+            self._flusher.unpark_all()
+        self._unflushed[client] = None
+
+    async def flush(self) -> None:
+        """Send the scheduled output, until cancelled."""
+        while True:
+            if self._unflushed:
+                await trio.lowlevel.checkpoint()
+            else:
+                await self._flusher.park()
+            clients, self._unflushed = self._unflushed, {}
+            for client in clients:
+                client.flush()
+
+    async def serve_connection(self, accepted: socket.socket, host: str) -> None:
+        """Serve one connection to its end. No error of it reaches the others."""
+        try:
+            with accepted, closing(Channel(accepted, host)) as channel:
+                _keep_alive(accepted)
+                await self._serve_channel(channel)
+        except Exception as error:
+            _log_unexpected(error)
+
+    async def _serve_channel(self, channel: Channel) -> None:
+        """At the limit, a new connection displaces the oldest idle one, or else is closed."""
+        if len(self._clients) >= CONNECTIONS_MAX:
+            idle = next((each for each in self._clients if each.connection is None or each.connection.is_idle), None)
             if idle is None:
                 return
-            del clients[idle]
+            del self._clients[idle]
             idle.scope.cancel()
-        client = _Client(stream, None if certificate is None else TlsPipe(certificate.context(), server_side=True))
-        clients[client] = None
+        if self._certificate is not None:
+            channel.tls = TlsPipe(self._certificate.context(), server_side=True)
+        client = _Client(channel, self)
+        self._clients[client] = None
         try:
-            _keep_alive(stream)
-            await client.run(on_request, streams)
+            await client.run()
         finally:
-            clients.pop(client, None)
+            self._clients.pop(client, None)
 
-    async def serve_contained(stream: trio.SocketStream) -> None:
-        try:
-            await serve_connection(stream)
-        except* (trio.BrokenResourceError, trio.ClosedResourceError, OSError, Malformed):
-            pass
-        except* Exception:  # One client must not end the other connections.
-            _log.warning("the gateway closed a connection after an error", exc_info=True)
 
-    await trio.serve_listeners(serve_contained, [trio.SocketListener(trio.socket.from_stdlib_socket(listener))])
+async def serve_rpc(
+    listener: socket.socket, poller: NodeConnection, certificate: ServerCertificate | None, on_request: OnRequest
+) -> None:
+    """Serve until cancelled."""
+    server = _Server(poller, certificate, on_request)
+    listener.setblocking(False)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(server.flush)
+        while True:
+            await trio.lowlevel.wait_readable(listener)
+            if (accepted := await accept(listener)) is not None:
+                nursery.start_soon(server.serve_connection, *accepted)

@@ -16,6 +16,7 @@ import trio
 import argosy
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
 from argosy.gateway.base import containment
+from argosy.gateway.base.channel import Channel
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.context import open_gateway
 from argosy.gateway.etcd import cluster, dispatcher
@@ -25,7 +26,6 @@ from argosy.gateway.http.console.feed import ConsoleFeed
 from argosy.gateway.http.metrics import MetricsPage
 from argosy.gateway.postgres import server as postgres_server
 from argosy.gateway.postgres.backend import Backend
-from argosy.gateway.postgres.channel import Channel
 from argosy.gateway.postgres.connection import Connection
 from argosy.gateway.postgres.framing import MessageQueue
 from argosy.gateway.rpc import server as rpc_server

@@ -1,7 +1,7 @@
 """A client's socket, with optional TLS.
 
-Trio's streams pass through the scheduler in each call, and only a task can use them. Here callbacks read, and the SQL
-engine's coroutines write, so a request wakes no task.
+Trio's streams pass through the scheduler in each call, and only a task can use them. Here callbacks read, and
+coroutines write, so a request wakes no task.
 """
 
 import socket
@@ -14,10 +14,23 @@ from argosy.node.base.errors import Malformed
 from argosy.node.transport.tls import TlsPipe
 
 READ_BYTES: Final = 64 << 10
+ACCEPT_RETRY_SECONDS: Final = 0.1  # the pause when the process has no file descriptor left
 
 
 class Disconnected(Exception):
     """The client has closed its connection, or the connection has failed."""
+
+
+async def accept(listener: socket.socket) -> tuple[socket.socket, str] | None:
+    """Return a connection that waits at a non-blocking listener, with its client's host, or None."""
+    try:
+        accepted, address = listener.accept()
+    except BlockingIOError:
+        return None
+    except OSError:
+        await trio.sleep(ACCEPT_RETRY_SECONDS)
+        return None
+    return accepted, address[0]
 
 
 class Channel:
@@ -49,6 +62,7 @@ class Channel:
     async def receive(self) -> bytes:
         """Return some input. Raises Disconnected."""
         while True:
+            await self.drain()  # The client may be waiting for the rest of the TLS handshake.
             await trio.lowlevel.wait_readable(self._socket)
             if data := self.receive_nowait():
                 return data
@@ -106,6 +120,10 @@ class Channel:
         while self.unsent:
             await trio.lowlevel.wait_writable(self._socket)
             del self.unsent[: self._send(self.unsent)]
+
+    def end_output(self) -> None:
+        """Tell the client that nothing more follows. Raises OSError."""
+        self._socket.shutdown(socket.SHUT_WR)
 
     def close(self) -> None:
         """Close the socket, on which no task may be waiting."""

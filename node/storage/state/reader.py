@@ -40,7 +40,7 @@ CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its l
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
 # Prefixes are looked up by reading their whole span, in growing groups, while that has at most so many rows for each.
-DENSE_ROWS_PER_PREFIX: Final = 3
+DENSE_ROWS_PER_PREFIX: Final = 5
 DENSE_PREFIXES_INITIAL: Final = 16
 DENSE_BYTES_MAX: Final = 1 << 20
 # Full keys, their stored rows (node/storage/state/format.py), the prefix at which to resume if any, and whether a limit

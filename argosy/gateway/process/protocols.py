@@ -41,7 +41,7 @@ class GatewayProtocol:
 
 PROTOCOLS = {
     "http": GatewayProtocol("--http", "argosy.gateway.http.server", "http", ("hypercorn", "prometheus_client")),
-    "etcd": GatewayProtocol("--etcd-listen", "argosy.gateway.etcd.server", "etcd", ("google.protobuf", "h11", "hpack")),
+    "etcd": GatewayProtocol("--etcd-listen", "argosy.gateway.etcd.server", "etcd", ("google.protobuf", "h11", "h2")),
     "pg": GatewayProtocol(
         "--pg-listen",
         "argosy.gateway.postgres.server",

@@ -8,6 +8,6 @@ Only `server` does I/O. The other modules turn bytes into callbacks, so a unary 
 - `json_mapping`: converts between protobuf messages and JSON values.
 - `exchange`: one HTTP request and its response, in either version.
 - `http1`, `http2`: the connections.
-- `frames`, `header_blocks`: the encodings of HTTP/2.
+- `h2_state`: the `h2` library's state machine, with limits and caches.
 - `status`: gRPC's status codes.
 """

@@ -19,7 +19,7 @@ from argosy.gateway.base.certificate import ServerCertificate
 from argosy.gateway.base.channel import Channel, Disconnected, accept
 from argosy.gateway.base.context import NodeConnection
 from argosy.gateway.rpc.exchange import Connection, Exchange, Peer
-from argosy.gateway.rpc.frames import PREFACE
+from argosy.gateway.rpc.h2_state import PREFACE
 from argosy.gateway.rpc.http1 import Http1Connection
 from argosy.gateway.rpc.http2 import Http2Connection, StreamCount
 from argosy.node.base.permissions import NODE_CERTIFICATE

@@ -5,8 +5,8 @@ from h2.connection import H2Connection
 from argosy.gateway.etcd.schema import pb
 from argosy.gateway.rpc.calls import BufferBudget
 from argosy.gateway.rpc.exchange import Peer
-from argosy.gateway.rpc.frames import PREFACE
 from argosy.gateway.rpc.grpc import GrpcCall
+from argosy.gateway.rpc.h2_state import PREFACE
 from argosy.gateway.rpc.http1 import Http1Connection
 from argosy.gateway.rpc.http2 import Http2Connection, StreamCount
 from argosy.gateway.rpc.json_calls import JsonCall

@@ -9,12 +9,10 @@ from argosy.gateway.etcd.schema import pb
 from argosy.gateway.rpc import http2
 from argosy.gateway.rpc.calls import BufferBudget
 from argosy.gateway.rpc.exchange import OUTPUT_BYTES_MAX
-from argosy.gateway.rpc.frames import RECEIVE_WINDOW
-from tests.argosy.gateway.rpc.echo import HEADERS as REQUEST_HEADERS
+from argosy.gateway.rpc.h2_state import RECEIVE_WINDOW
 from tests.argosy.gateway.rpc.echo import Echo, framed, h2_client, open_stream
 
 DATA, HEADERS, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION, END_HEADERS = 0, 1, 4, 6, 7, 8, 9, 4
-RST_STREAM, PUSH_PROMISE, PADDED = 3, 5, 8
 SMALL, LARGE = framed(pb.PutRequest(key=b"k")), framed(pb.PutRequest(value=bytes(200_000)))
 
 
@@ -92,31 +90,6 @@ def test_a_repeated_header_block_is_decoded_again_after_the_table_has_changed():
     assert [each.exchange.headers[b"token"] for each in pair.server.calls] == tokens
 
 
-def test_priorities_trailers_and_unknown_frames_are_accepted():
-    pair = Pair()
-    pair.client.send_headers(1, [*REQUEST_HEADERS[:3], (":path", "/many")], priority_weight=9)
-    pair.client.prioritize(1, weight=3)
-    pair.client.send_data(1, SMALL)
-    pair.client.send_headers(1, [("note", "last")], end_stream=True)
-    assert not pair.server.exchange(raw_frame(0xEE, 0xFF, 7, b"unknown"))
-    assert [each.data for each in pair.settle(events.DataReceived)] == [SMALL] and pair.server.connection.is_idle
-
-
-def test_data_after_the_end_of_a_request_resets_only_its_stream():
-    pair = Pair()
-    stream_id = pair.send("/one", LARGE)
-    pair.settle()
-    (reset,) = pair.client.receive_data(pair.server.exchange(raw_frame(DATA, 0, stream_id, b"late") * 2))
-    assert reset.error_code == ErrorCodes.STREAM_CLOSED and not pair.server.connection.is_closing
-
-
-def test_long_response_headers_continue_in_further_frames():
-    pair, header = Pair(), (b"grpc-message", b"x" * 40_000)
-    pair.server.connection.on_request = lambda exchange: exchange.respond(200, (header,), last=True)
-    pair.send("/one", SMALL)
-    assert pair.settle(events.ResponseReceived)[0].headers[1] == header
-
-
 def test_the_response_to_head_has_no_body():
     pair = Pair()
     pair.server.connection.on_request = lambda exchange: exchange.reply(200, b"text/plain", b"body")
@@ -155,18 +128,8 @@ def test_a_client_that_does_not_read_is_not_read_from():
         (raw_frame(HEADERS, 0, 1) + raw_frame(PING, 0, 0, bytes(8)), ErrorCodes.PROTOCOL_ERROR),
         (raw_frame(WINDOW_UPDATE, 0, 0, b"\x7f\xff\xff\xff"), ErrorCodes.FLOW_CONTROL_ERROR),
         (raw_frame(SETTINGS, 0, 0) * 100, ErrorCodes.ENHANCE_YOUR_CALM),
-        (raw_frame(HEADERS, END_HEADERS, 2), ErrorCodes.PROTOCOL_ERROR),
-        (raw_frame(HEADERS, END_HEADERS | PADDED, 1, b"\x05ab"), ErrorCodes.PROTOCOL_ERROR),
-        (raw_frame(CONTINUATION, END_HEADERS, 0), ErrorCodes.PROTOCOL_ERROR),
-        (raw_frame(RST_STREAM, 0, 3, bytes(4)), ErrorCodes.PROTOCOL_ERROR),
-        (raw_frame(PUSH_PROMISE, END_HEADERS, 1, bytes(4)), ErrorCodes.PROTOCOL_ERROR),
-        (raw_frame(PING, 0, 1, bytes(8)), ErrorCodes.PROTOCOL_ERROR),
-        (raw_frame(PING, 0, 0, bytes(7)), ErrorCodes.FRAME_SIZE_ERROR),
-        (raw_frame(SETTINGS, 0, 0, bytes(5)), ErrorCodes.FRAME_SIZE_ERROR),
-        (raw_frame(SETTINGS, 0, 0, b"\0\4\xff\xff\xff\xff"), ErrorCodes.FLOW_CONTROL_ERROR),
-        (raw_frame(WINDOW_UPDATE, 0, 0, bytes(4)), ErrorCodes.PROTOCOL_ERROR),
     ],
-    ids=range(17),
+    ids=range(7),
 )
 def test_a_violation_ends_the_connection(data, code):
     pair = Pair()

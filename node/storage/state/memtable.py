@@ -17,6 +17,7 @@ UNSORTED_PREFIXES_MAX: Final = 1024  # Sorting this many key prefixes takes 0.3 
 # The number of prefixes that a scan first takes from each run. The window then grows.
 SCAN_WINDOW_INITIAL: Final = 32
 SCAN_WINDOW_MAX: Final = 1024
+FEW_ROWS: Final = 4  # A scan merges up to this many rows of a prefix in each layer at once, and any more one by one.
 ROW_MEMORY_BYTES: Final = 250  # The measured Python overhead of a row, in addition to its bytes.
 SUFFIX_END: Final = b"\xff" * 256  # This sorts after every key suffix.
 
@@ -205,6 +206,19 @@ class MemtableStack:
                     return None
                 found = prefix, suffix, value
         return found
+
+    def add_few_rows(self, prefix: bytes, rows: dict[bytes, bytes | None]) -> bool:
+        """Lay a prefix's rows over those from the disk, by suffix. Returns False if a memtable has too many."""
+        for memtable in reversed(self._memtables):
+            suffixes = memtable.suffixes.get(prefix)
+            if isinstance(suffixes, bytes):
+                rows[suffixes] = memtable.rows[prefix + suffixes]
+            elif suffixes is not None:
+                if len(suffixes) > FEW_ROWS:
+                    return False
+                for suffix in suffixes:
+                    rows[suffix] = memtable.rows[prefix + suffix]
+        return True
 
     def merge_rows(
         self, prefix: bytes, start: bytes, below: Iterator[tuple[bytes, bytes]]

@@ -27,7 +27,7 @@ from argosy.node.storage.state.format import (
     corruption_error,
     decode_row,
 )
-from argosy.node.storage.state.memtable import SUFFIX_END, MemtableStack
+from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, MemtableStack
 from argosy.node.storage.state.verify import StateVerifier
 
 _ABSENT: Any = object()
@@ -372,13 +372,19 @@ class StateReader(MemtableStack):
             while row is not None and row[0] < prefix:
                 yield row
                 row = next(disk, None)
-            below: Iterator[tuple[bytes, bytes]] = iter(())
-            if row is not None and row[0] == prefix:
-                below = self._disk_rows(prefix, b"")
-            elif (only := self.only_row(prefix)) is not None:
+            if (row is None or row[0] != prefix) and (only := self.only_row(prefix)) is not None:
                 yield only
                 continue
-            for suffix, value in self.merge_rows(prefix, b"", below):
+            few: dict[bytes, bytes | None] = {}
+            while row is not None and row[0] == prefix and len(few) < FEW_ROWS:
+                few[row[1]] = row[2]
+                row = next(disk, None)
+            if (row is None or row[0] != prefix) and self.add_few_rows(prefix, few):
+                for suffix in sorted(few):
+                    if (buffered := few[suffix]) is not None:
+                        yield prefix, suffix, buffered
+                continue
+            for suffix, value in self.merge_rows(prefix, b"", self._disk_rows(prefix, b"")):
                 yield prefix, suffix, value
             while row is not None and row[0] == prefix:
                 row = next(disk, None)

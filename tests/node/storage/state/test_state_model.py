@@ -19,7 +19,7 @@ from argosy.node.storage.state.store import StateStore
 
 GROUPS = {1: [b"%c\0\1" % letter for letter in b"abcd"], 2: [b"%c\0\1" % letter for letter in b"efgh"]}
 SPANS = {1: (b"a", b"e"), 2: (b"e", b"i")}
-SUFFIXES = [b"\1", b"\3aa", b"\3ab", b"\3b"]
+SUFFIXES = [b"\1", b"\3aa", b"\3ab", b"\3b", b"\3c", b"\3d"]
 VALUES = [b"", b"x", b"y", None]
 Rows = dict[tuple[bytes, bytes], bytes]
 

@@ -94,6 +94,20 @@ def test_only_large_rows_are_flushed_early(state: StateStore, monkeypatch: pytes
     assert state.active_row_count() == (count if row_bytes == 100 else 0)
 
 
+def test_scan_merges_few_or_many_rows_of_a_prefix(state: StateStore) -> None:
+    counts = {b"%d%d" % (stored, buffered): (stored, buffered) for stored in (0, 4, 5) for buffered in (0, 1, 4, 5)}
+    rows = {(prefix, b"%d" % each): b"old" for prefix, (stored, _) in counts.items() for each in range(stored)}
+    state.bootstrap([(*key, value) for key, value in rows.items()], {1: (1, b"state")})
+    for prefix, (_, buffered) in counts.items():
+        for each in range(buffered):
+            state.put(prefix, b"%d" % (2 * each), b"new")
+            rows[prefix, b"%d" % (2 * each)] = b"new"
+        if buffered > 1:
+            state.delete(prefix, b"2")
+            del rows[prefix, b"2"]
+    assert list(state.scan(b"0", b"9")) == sorted((*key, value) for key, value in rows.items())
+
+
 def test_bootstrap_is_durable_immediately(path: Path) -> None:
     state = StateStore(path, print)
     state.bootstrap([(b"a", b"\1", b"x"), (b"b", b"\1", b"y")], {0: (0, b"control"), 1: (5, b"range")})

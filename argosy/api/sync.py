@@ -20,12 +20,14 @@ from argosy.api.recipe_methods import RecipeMethods
 from argosy.api.runners import Runner
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
 from argosy.node.base.errors import NodeError
+from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
+from argosy.txn.protocol.replies import ReadResponse
 
 if TYPE_CHECKING:
     from argosy.api.coordination.leases import Lease, LeaseBase, LeaseInfo
@@ -50,8 +52,7 @@ class KeyValueBase:
 
     def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
-        value = self._runner.run(self._reader.get(as_bytes(key)))
-        return default if value is None else value
+        raise NotImplementedError
 
     def put(self, key: BytesOrStr, value: BytesOrStr) -> int | None:
         """Set `key` to `value`."""
@@ -209,6 +210,21 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
 
     def _atomically(self, function: Callable[[Transaction], T]) -> T:
         return self.run(function)
+
+    @overload
+    def get(self, key: BytesOrStr) -> bytes | None: ...
+
+    @overload
+    def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
+
+    def get(self, key: BytesOrStr, default: Any = None) -> Any:
+        """Return the value of `key`, or `default` if the key does not exist."""
+        key, core = as_bytes(key), self._core
+        # An embedded node usually answers at once, and then needs no coroutine. A short key is always valid.
+        instruction = core.point_read(key) if core.router.local_node and 2 * len(key) <= KEY_BYTES_MAX else None
+        reply = None if instruction is None else self._runner.try_read(instruction)
+        value = reply.values[0] if type(reply) is ReadResponse else self._runner.run(core.get(key))
+        return default if value is None else value
 
     def put(
         self,

@@ -99,10 +99,15 @@ class DeferredHandler:
 _deferred_int_handler = DeferredHandler(DEFAULT_INT_HANDLER)
 # The handler types that are not wrapped: this module's, SIG_DFL and SIG_IGN, and handlers installed from C.
 _NOT_DEFERRED = (DeferredHandler, int, type(None))
+# The handlers of `DEFERRED_SIGNALS` when they last needed no wrapping. Comparing is much faster than examining them.
+_settled_handlers: list[object] = []
 
 
 def defer_signals() -> None:
     """Wrap the installed signal handlers. This runs before each call, since a program may have just set a timeout."""
+    global _settled_handlers
+    if [*map(_get_handler, DEFERRED_SIGNALS)] == _settled_handlers:
+        return
     _swap_int_handler(DEFAULT_INT_HANDLER, _deferred_int_handler)
     for signum in DEFERRED_SIGNALS:
         handler = _get_handler(signum)
@@ -112,6 +117,9 @@ def defer_signals() -> None:
             and not (signum == signal.SIGINT and _is_event_loop_handler(handler))
         ):
             signal.signal(signum, DeferredHandler(handler))
+    handlers = [*map(_get_handler, DEFERRED_SIGNALS)]
+    if all(type(each) in _NOT_DEFERRED for each in handlers):
+        _settled_handlers = handlers
 
 
 def restore_signals() -> None:

@@ -21,8 +21,9 @@ from argosy.bench.suite.section import (
     single_row_batches,
 )
 
-SHORT_SCALING = ScalingParams(workloads=("put", "get"), etcd_workloads=("put",), seconds=1.0)
-FULL_SCALING = ScalingParams(workloads=(*ScalingParams().workloads, "tpcc"), runs=5)
+SIZES = (1, 3, 6, 9)  # The idle clusters use some CPU too, so more sizes would saturate a machine with two cores.
+SHORT_SCALING = ScalingParams(SIZES, workloads=("put", "get"), etcd_workloads=("put",), seconds=1.0)
+FULL_SCALING = ScalingParams(SIZES, workloads=(*ScalingParams().workloads, "tpcc"), runs=5)
 
 
 def _run_scaling(params: ScalingParams, seed: int, progress: ProgressFn) -> RowBatches:

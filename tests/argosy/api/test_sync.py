@@ -9,6 +9,7 @@ import pytest
 import argosy
 import argosy.testing
 from argosy.node.base.coroutine import Sleep
+from argosy.ranges.base.config import KEY_BYTES_MAX
 
 
 @pytest.fixture(scope="module")
@@ -35,6 +36,18 @@ def test_set_get_and_delete_items(db):
     del db["fruit"]
     assert db.get("fruit") is None
     del db["fruit"]
+
+
+def test_embedded_get_usually_starts_no_coroutine(db, monkeypatch):
+    db["fruit"], started, run = b"apple", [], db.runner.run
+    monkeypatch.setattr(db.runner, "run", lambda coroutine: started.append(coroutine) or run(coroutine))
+    gets = 0
+    while gets == len(started) and gets < 10_000:  # A get takes the long way if the sockets are due to be polled.
+        assert db.get("fruit") == b"apple"
+        gets += 1
+    assert gets > len(started)
+    with pytest.raises(argosy.BadInput, match="key too long"):
+        db.get(bytes(KEY_BYTES_MAX // 2 + 1))
 
 
 def test_str_is_encoded_as_utf8(db):

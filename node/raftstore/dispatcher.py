@@ -287,4 +287,9 @@ class Dispatcher(DispatchQueues):
                 else:
                     replica.handle_request(request)
 
-        store.start_task(self._fetch_timestamps(len(waiting)), on_timestamps)
+        # A single client of the oracle's own node, such as an embedded one, needs no coroutine and no request.
+        local_ts = store.hooks.try_timestamp() if len(waiting) == 1 else None
+        if local_ts is None:
+            store.start_task(self._fetch_timestamps(len(waiting)), on_timestamps)
+        else:
+            on_timestamps(local_ts, None)

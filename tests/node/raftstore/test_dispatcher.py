@@ -70,10 +70,14 @@ class DispatcherStore(FakeStore):
         self.replicas = self.hooks = self.routes = self.outbox = self.liveness = self.table = self
         self.members: tuple[tuple[int, str], ...] = ((1, "n1"), (3, "n3"), (4, "n4"))
         self.service_signal = Signal()
+        self.local_ts: int | None = None
         self.timestamp_requests: list[tuple[int, Signal]] = []
         self.dispatcher = Dispatcher(
             self, {FakeServiceRequest: lambda _: self._wait(self.service_signal)}, self._get_timestamps
         )  # type: ignore[arg-type]
+
+    def try_timestamp(self) -> int | None:
+        return self.local_ts
 
     def contains(self, replica: Any) -> bool:
         return self.by_group.get(replica.group_id) is replica
@@ -260,6 +264,17 @@ def test_l4_batched_command_is_checked_only_on_release():
     store.dispatcher.release_batches()
     assert store.replies == {1: GroupNotFound(5), 2: GroupNotFound(5)}
     assert store.delivered == [("handle_request", 9, 3, 0)]
+
+
+def test_single_request_takes_a_local_timestamp_and_several_share_a_request():
+    store = DispatcherStore()
+    store.local_ts = 7 * TS_STEP
+    store.submit(command(1, needs_timestamp=True))
+    store.dispatcher.assign_timestamps()
+    assert (store.delivered, store.timestamp_requests) == ([("handle_request", 5, 1, 7 * TS_STEP)], [])
+    store.submit(command(2, needs_timestamp=True), command(3, needs_timestamp=True))
+    store.dispatcher.assign_timestamps()
+    assert [count for count, _ in store.timestamp_requests] == [2], "one local timestamp cannot serve two requests"
 
 
 def test_batched_command_gets_its_timestamp_on_release():

@@ -25,6 +25,7 @@ class LoadModel(SchedulerHarness):
         self.work: dict[int, float] = {}
         self.follower_fraction = 0.4
         self.slowness: dict[int, float] = {}
+        self.oracle_work = 0  # of the placement driver, whose leader must then be on node 1
         self.hot_keys: set[int] = set()
         self.noise, self._rng = 0.0, random.Random(1)
 
@@ -33,7 +34,7 @@ class LoadModel(SchedulerHarness):
         self.add_ranges(1, *voters)
 
     def true_work(self) -> Counter[int]:
-        result: Counter[int] = Counter()
+        result: Counter[int] = Counter({1: self.oracle_work})
         for group_id, work in self.work.items():
             placement = self.cluster_view.placement(group_id)
             for node in placement.voters:
@@ -55,6 +56,7 @@ class LoadModel(SchedulerHarness):
             work = self.true_work()
             for node in view.nodes:
                 view.load.set_node(node, min(100, int(100 * work[node] * self.slowness.get(node, 1) / CAPACITY)), 0)
+            view.load.pd_requests += self.oracle_work
             view.observe_load()
             operators += self.step()
         return operators
@@ -205,6 +207,19 @@ def test_work_of_the_placement_driver_counts_for_its_leader() -> None:
         model.cluster_view.load.pd_requests += 300
         model.run(1)
     assert [model.cluster_view.load.work(node) for node in (1, 2, 3)] == [0, pytest.approx(300, abs=2), 0]
+
+
+@pytest.mark.parametrize(("oracle_work", "remaining"), [(60, 3), (1200, 0)])
+def test_ranges_leave_the_node_of_a_busy_timestamp_oracle(oracle_work: int, remaining: int) -> None:
+    model, nodes = LoadModel(64), 64
+    model.add_range(PD_GROUP_ID, 1, 2, 3, leader=1)
+    for first in range(nodes):
+        model.add_loaded(450, *[(first + offset) % nodes + 1 for offset in range(3)])
+    model.oracle_work = oracle_work
+    model.run(30)
+    assert sum(1 in model.cluster_view.placement(group_id).voters for group_id in model.work) == remaining
+    assert model.cluster_view.placement(PD_GROUP_ID).leader == 1
+    assert model.run(60) == []
 
 
 def test_range_with_few_but_costly_requests_is_not_merged() -> None:

@@ -137,6 +137,12 @@ def elasticity(as_json: bool, **options: Any) -> None:
     help="Simulate these cluster sizes.",
 )
 @click.option("--inflight", default=32, type=click.IntRange(1, 256), help="Keep this many puts in flight per node.")
+@click.option(
+    "--apart-from",
+    default=128,
+    type=click.IntRange(4),
+    help="From this size on, start with no ranges on the timestamp oracle's node, as balancing by load would leave it.",
+)
 @click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each real calibration run this long.")
 @seed_option
 @json_option

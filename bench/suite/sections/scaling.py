@@ -112,8 +112,8 @@ SECTIONS = (
             "range and one client with 32 puts in flight per node. A step of a node lasts as long as its frames and "
             "bytes cost. The costs are calibrated on three real nodes, in the first row of the table.",
             "Every batch of puts needs a timestamp from the placement driver's leader. The last row gives the size at "
-            "which those requests would fill its core, if each node asked as often as in the smallest cluster. That "
-            "node also serves ranges, so it saturates earlier, and the other nodes then wait longer for timestamps. "
+            "which those requests would fill its core, if each node asked as often as in the smallest cluster. From "
+            "128 nodes on, that node starts without ranges, as balancing by load would leave it after some seconds. "
             "The model ignores network bandwidth, garbage collection and the scheduler's CPU time.",
         ),
         {

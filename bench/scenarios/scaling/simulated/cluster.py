@@ -2,12 +2,16 @@
 
 Range i has its leader on node i and its followers on the next two nodes. The replicas are written to the disks
 before the nodes start, because the scheduler would need minutes of simulated time to move them there.
+
+Balancing by load empties the node of a busy timestamp oracle, but only after some 20 seconds of load, which are too many
+to simulate for a large cluster. With `oracle_apart`, the ranges therefore start on the other nodes.
 """
 
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import pairwise
+from math import inf
 from random import Random
 from typing import Any
 
@@ -24,6 +28,7 @@ from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, USER_SPACE
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.admin import (
     GetClusterStatus,
     ListRanges,
@@ -97,12 +102,13 @@ class Window:
 class MeteredCluster:
     """A cluster of `size` nodes. `on_progress` is called now and then while simulated time passes."""
 
-    def __init__(self, size: int, seed: int, on_progress: Callable[[str], None]) -> None:
+    def __init__(self, size: int, seed: int, on_progress: Callable[[str], None], oracle_apart: bool = False) -> None:
         self._world = world = SimWorld(seed)
         world.clock_rate_error, world.network.link_model = CLOCK_RATE_ERROR, DATA_CENTER
         self._cluster = SimCluster(world, self._build_store)
         self._nodes = [MeteredNode(self._cluster, number) for number in range(1, size + 1)]
         self._cluster.nodes += self._nodes
+        self._holders = self._nodes[1:] if oracle_apart else self._nodes
         self._layout, self._on_progress = KeyLayout(size), on_progress
         self._seeds = [self._nodes[0].address]
         self._admin = SimClient(world, "operator", self._seeds)
@@ -114,7 +120,7 @@ class MeteredCluster:
         data = bootstrap_data(CLUSTER_ID, first.address, ClusterSettings(replicas=REPLICAS, split_bytes=1 << 40))
         for row in data.rows:
             first.disk.put(*row)
-        first.disk.replica_states.update(data.replica_states)
+        first.disk.replica_states[PD_GROUP_ID] = data.replica_states[PD_GROUP_ID]
         self._create_replicas()
         first.restart()
         self._run_to_end([(self._admin, self._set_up())])
@@ -166,17 +172,20 @@ class MeteredCluster:
         """Store every range as if the first one had been split and moved. The catalog learns of them by heartbeats."""
         bounds = [MIN_KEY, *(USER_SPACE + key for key in self._layout.split_keys()), MAX_KEY]
         for index, (start, end) in enumerate(pairwise(bounds)):
-            holders = [self._nodes[(index + offset) % len(self._nodes)] for offset in range(REPLICAS)]
-            members = tuple(Member(replica_id, node.node) for replica_id, node in enumerate(holders, 1))
-            configuration, state = Configuration(2, REPLICAS + 1, members), RangeState(start, end, 2).pack()
-            for replica_id, node in enumerate(holders, 1):
+            holders = [self._holders[(index + offset) % len(self._holders)] for offset in range(REPLICAS)]
+            # The catalog's first descriptor has replica 1 on the first node, so that id is not used again.
+            members = tuple(Member(replica_id, node.node) for replica_id, node in enumerate(holders, 2))
+            configuration, state = Configuration(2, REPLICAS + 2, members), RangeState(start, end, 2).pack()
+            for replica_id, node in enumerate(holders, 2):
                 replica_state = encode_replica_state(replica_id, configuration, state, INITIAL_ENTRY_ID)
                 node.disk.replica_states[index + 1] = (1, replica_state)
 
     def _set_up(self) -> Coro[None]:
-        """Join the nodes, and wait until range i is led by node i and the placement driver is replicated."""
+        """Join the nodes, and wait until each range is led by its first holder and the placement driver is replicated."""
         router = self._admin.client.router
         membership = MembershipAdmin(self._cluster, self._admin.spawn, router, allow_eager=False)
+        if self._nodes[0] not in self._holders:
+            self._keep_oracle_apart()
         for node in self._nodes[1:]:
             yield from membership.join(node)
         while True:
@@ -184,11 +193,21 @@ class MeteredCluster:
             listing = yield from router.call_pd(ListRanges(MIN_KEY, len(self._nodes)), REQUEST_SECONDS)
             if listing is None or len(listing.ranges) < len(self._nodes):
                 continue
-            misplaced = [each.descriptor.group_id for each in listing.ranges if each.leader != each.descriptor.group_id]
+            leaders = {each.descriptor.group_id: each.leader for each in listing.ranges}
+            wanted = {group_id: self._holders[(group_id - 1) % len(self._holders)].node for group_id in leaders}
+            misplaced = [MoveLeader(group_id, node) for group_id, node in wanted.items() if leaders[group_id] != node]
             if misplaced:
-                yield from Gather(tuple(router.call_pd(MoveLeader(each, each), REQUEST_SECONDS) for each in misplaced))
+                yield from Gather(tuple(router.call_pd(each, REQUEST_SECONDS) for each in misplaced))
             elif getattr((yield from router.call_pd(GetClusterStatus(), REQUEST_SECONDS)), "fault_tolerance", 0):
                 return
+
+    def _keep_oracle_apart(self) -> None:
+        """Stop the scheduler from evening out the replica counts of the first node while the cluster is still idle."""
+        first = self._nodes[0]
+        assert first.store is not None, "the first node must be running"
+        catalog = first.store.replicas.by_group[PD_GROUP_ID].machine
+        assert isinstance(catalog, ClusterCatalog), "the first node must hold the catalog"
+        catalog.cluster_view._slow_nodes[first.node] = inf
 
     def _put_forever(self, database: KvDatabase, keys: list[bytes]) -> Coro[None]:
         while True:

@@ -23,10 +23,14 @@ PUTS_MIN = 4_000
 
 @dataclass(frozen=True, slots=True)
 class SimulatedParams:
-    """Parameters of the simulation. `inflight` is per node, and `seconds` is the length of a calibration run."""
+    """Parameters of the simulation. `inflight` is per node, and `seconds` is the length of a calibration run.
+
+    From `apart_from` nodes on, the node of the timestamp oracle holds no ranges.
+    """
 
     sizes: tuple[int, ...] = (16, 64, 256)
     inflight: int = 32
+    apart_from: int = 128
     seconds: float = 2.0
     seed: int = 1
 
@@ -71,12 +75,13 @@ def fit_costs(real: RealCosts, params: SimulatedParams) -> CostModel:
 
 def simulate(size: int, costs: CostModel, params: SimulatedParams, progress: ProgressFn) -> ResultRow:
     """Return the row of one cluster size."""
-    cluster = MeteredCluster(size, params.seed, lambda text: progress(f"{size} simulated nodes: {text}"))
+    apart = size >= params.apart_from
+    cluster = MeteredCluster(size, params.seed, lambda text: progress(f"{size} simulated nodes: {text}"), apart)
     cluster.start(params.inflight)
     loops = size * params.inflight
     cluster.measure(costs, max(PUTS_MIN, WARMUP_ROUNDS * loops))
     window = cluster.measure(costs, max(PUTS_MIN, MEASURED_ROUNDS * loops))
-    shape = {"nodes": size, "inflight": params.inflight}
+    shape = {"nodes": size, "inflight": params.inflight} | ({"oracle_apart": True} if apart else {})
     return {"peer": "argosy", "operation": "simulated-put", "shape": shape, "simulated": True} | _figures(window, costs)
 
 

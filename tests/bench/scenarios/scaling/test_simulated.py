@@ -1,5 +1,7 @@
 """Tests that the simulated cluster reproduces its calibration, and that costs slow it down."""
 
+from dataclasses import replace
+
 import pytest
 
 from argosy.bench.scenarios.scaling.simulated import run as simulated
@@ -25,6 +27,12 @@ def test_nodes_cannot_do_more_work_than_their_cores_allow():
     row = simulated.simulate(5, CostModel(frame_us=100.0, byte_us=2.0), PARAMS, lambda text: None)
     assert 0.5 < row["per_second_per_node"] * row["cpu_us_per_request_all"] / 1e6 <= 1.05
     assert 0 < row["placement_driver_share"] < 0.2
+
+
+def test_node_of_the_oracle_does_nothing_else_in_a_large_cluster():
+    row = simulated.simulate(5, CostModel(100.0, 2.0), replace(PARAMS, apart_from=5), lambda text: None)
+    assert row["shape"]["oracle_apart"]
+    assert row["cores_of_placement_node"] < row["cores_of_median_node"] / 4
 
 
 def test_limit_is_where_timestamp_requests_fill_a_core():

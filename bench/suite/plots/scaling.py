@@ -34,7 +34,9 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
                 _draw_series(axes, sorted(series, key=lambda row: row["shape"]["nodes"]), label)
         set_labels(axes, WORKLOAD_TITLES[operation.removeprefix("scaling-")], "nodes")
         axes.set_xticks(sorted({row["shape"]["nodes"] for row in measured if row["operation"] == operation}))
-        axes.margins(x=0.12, y=0.12)
+        axes.set_xlim(0, max(row["shape"]["nodes"] for row in measured) + 1)
+        axes.margins(y=0.12)
+        axes.locator_params("y", steps=[1, 2, 5, 10])
         axes.set_ylim(0)
         axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
     share, runs = measured[0]["shape"]["share"], len(measured[0]["runs"]["per_second"])
@@ -55,7 +57,8 @@ def _draw_series(axes: Axes, rows: Sequence[ResultRow], label: str) -> None:
     for size, rate, row in zip(sizes, rates, rows, strict=True):
         runs = row["runs"]["per_second"]
         axes.scatter([size] * len(runs), runs, s=7, color=colour, alpha=0.6, linewidths=0)
-        offset = (-11, 6) if is_ours and size > 1 else (0, 7) if is_ours else (5, -13)
+        is_below = not is_ours and rate > 0.12 * axes.dataLim.ymax  # Any lower, the label would touch the axis.
+        offset = (5, -13) if is_below else (-13, 6) if is_ours and size > 1 else (0, 7)
         axes.annotate(
             format_number(rate), (size, rate), offset, textcoords="offset points", ha="center", fontsize=8, color=colour
         )

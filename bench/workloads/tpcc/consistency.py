@@ -10,18 +10,17 @@ from decimal import Decimal
 from argosy.bench.workloads.tpcc.rules import Size
 
 Query = Callable[[str], Sequence[Sequence[int | Decimal]]]
+Check = tuple[str, str, str]  # A name and two queries.
 
 
 def _by(keys: str, value: str, source: str) -> str:
     return f"SELECT {keys}, {value} FROM {source} GROUP BY {keys}"
 
 
-def _checks(size: Size, counts: Mapping[str, int]) -> Iterator[tuple[str, str, str]]:
+def _order_checks() -> Iterator[Check]:
     orders, new_orders, lines = "o_w_id, o_d_id", "no_w_id, no_d_id", "ol_w_id, ol_d_id"
-    warehouse_ytd, customer = "SELECT w_id, w_ytd FROM warehouse", "c_w_id, c_d_id, c_id"
     last_order = "SELECT d_w_id, d_id, d_next_o_id - 1 FROM district"
     undelivered = "orders WHERE o_carrier_id IS NULL"
-    yield "condition 1", warehouse_ytd, _by("d_w_id", "sum(d_ytd)", "district")
     yield "condition 2", last_order, _by(orders, "max(o_id)", "orders")
     yield (
         "condition 2",
@@ -45,6 +44,11 @@ def _checks(size: Size, counts: Mapping[str, int]) -> Iterator[tuple[str, str, s
         f"SELECT {orders}, o_id, o_ol_cnt FROM {undelivered}",
         _by(f"{lines}, ol_o_id", "count(*)", "order_line WHERE ol_delivery_d IS NULL"),
     )
+
+
+def _account_checks(size: Size, counts: Mapping[str, int]) -> Iterator[Check]:
+    warehouse_ytd, customer, orders = "SELECT w_id, w_ytd FROM warehouse", "c_w_id, c_d_id, c_id", "o_w_id, o_d_id"
+    yield "condition 1", warehouse_ytd, _by("d_w_id", "sum(d_ytd)", "district")
     yield "condition 8", warehouse_ytd, _by("h_w_id", "sum(h_amount)", "history")
     yield "condition 9", "SELECT d_w_id, d_id, d_ytd FROM district", _by("h_w_id, h_d_id", "sum(h_amount)", "history")
     # Given condition 12, condition 10 holds exactly if the history adds up to the customer's payments.
@@ -81,7 +85,7 @@ def _checks(size: Size, counts: Mapping[str, int]) -> Iterator[tuple[str, str, s
 def violations(query: Query, size: Size, counts: Mapping[str, int]) -> list[str]:
     """Return a message for each check that an idle database fails. `counts` holds the commits by transaction."""
     messages = []
-    for name, *queries in _checks(size, counts):
+    for name, *queries in (*_order_checks(), *_account_checks(size, counts)):
         left, right = ({tuple(row[:-1]): row[-1] for row in query(each)} for each in queries)
         if wrong := [key for key in left | right if left.get(key, 0) != right.get(key, 0)]:
             messages.append(f"{name}: {left.get(wrong[0], 0)} is not {right.get(wrong[0], 0)} at key {wrong[0]}")

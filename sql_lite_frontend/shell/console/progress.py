@@ -9,28 +9,27 @@ from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.pager import Screen
 
 if TYPE_CHECKING:  # Only a terminal needs rich.
-    from rich.progress import Progress, TaskID
+    from rich.progress import Progress
 
 
 class ProgressBar:
     """The progress bar and messages of a running command, both on standard error."""
 
-    def __init__(self, screen: Screen, bar: "tuple[Progress, TaskID] | None") -> None:
+    def __init__(self, screen: Screen, progress: "Progress | None") -> None:
         self._screen = screen
-        self._bar = bar
+        self._progress = progress  # It has one task.
 
     def update(self, done: int, label: str) -> None:
         """Set the amount of completed work, and the label beside the bar."""
-        if self._bar is not None:
-            progress, task = self._bar
-            progress.update(task, completed=done, what=label)
+        if self._progress is not None:
+            self._progress.update(self._progress.task_ids[0], completed=done, what=label)
 
     def log(self, line: str) -> None:
         """Print a permanent line above the bar."""
-        if self._bar is None:
+        if self._progress is None:
             self._screen.write_error(escape_control_chars(line) + "\n")
         else:
-            self._bar[0].console.print(escape_control_chars(line), markup=False, emoji=False, soft_wrap=True)
+            self._progress.console.print(escape_control_chars(line), markup=False, emoji=False, soft_wrap=True)
 
 
 @contextmanager
@@ -45,7 +44,8 @@ def progress_bar(screen: Screen, title: str, total: int | None) -> Iterator[Prog
     estimates = (TaskProgressColumn(), TimeRemainingColumn()) if total else ()
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[what]}"), *estimates)
     with Progress(*columns, console=Console(file=screen.err, highlight=False), transient=True) as progress:
-        yield ProgressBar(screen, (progress, progress.add_task(title, total=total, what="")))
+        progress.add_task(title, total=total, what="")
+        yield ProgressBar(screen, progress)
 
 
 @contextmanager

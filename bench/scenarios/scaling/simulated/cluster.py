@@ -3,8 +3,8 @@
 Range i has its leader on node i and its followers on the next two nodes. The replicas are written to the disks
 before the nodes start, because the scheduler would need minutes of simulated time to move them there.
 
-Balancing by load empties the node of a busy timestamp oracle, but only after some 20 seconds of load, which are too many
-to simulate for a large cluster. With `oracle_apart`, the ranges therefore start on the other nodes.
+Balancing by load empties the node of a busy timestamp oracle, but only after some 20 seconds of load, which are too
+many to simulate for a large cluster. With `oracle_apart`, the ranges therefore start on the other nodes.
 """
 
 from collections import Counter
@@ -46,7 +46,7 @@ from argosy.txn.client.database import KvDatabase
 
 REPLICAS = 3
 DATA_CENTER = LinkModel("data center", (0.0001, 0.0001), 1.0, 0.0, 0.0, 1.0)
-SETUP_SECONDS_MAX = 600.0  # simulated
+SETUP_SECONDS_MAX = 120.0  # simulated
 REQUEST_SECONDS = 10.0
 POLL_SECONDS = 0.5
 
@@ -172,7 +172,7 @@ class MeteredCluster:
         """Store every range as if the first one had been split and moved. The catalog learns of them by heartbeats."""
         bounds = [MIN_KEY, *(USER_SPACE + key for key in self._layout.split_keys()), MAX_KEY]
         for index, (start, end) in enumerate(pairwise(bounds)):
-            holders = [self._holders[(index + offset) % len(self._holders)] for offset in range(REPLICAS)]
+            holders = self._holders_of(index + 1)
             # The catalog's first descriptor has replica 1 on the first node, so that id is not used again.
             members = tuple(Member(replica_id, node.node) for replica_id, node in enumerate(holders, 2))
             configuration, state = Configuration(2, REPLICAS + 2, members), RangeState(start, end, 2).pack()
@@ -180,8 +180,18 @@ class MeteredCluster:
                 replica_state = encode_replica_state(replica_id, configuration, state, INITIAL_ENTRY_ID)
                 node.disk.replica_states[index + 1] = (1, replica_state)
 
+    def _holders_of(self, group_id: int) -> list[MeteredNode]:
+        """Return the nodes of a range, with its leader first.
+
+        A range that is left over goes to the middle nodes. The first ones also hold the placement driver, and the
+        scheduler would relieve them.
+        """
+        count = len(self._holders)
+        first = group_id - 1 if group_id <= count else count // 2
+        return [self._holders[(first + offset) % count] for offset in range(REPLICAS)]
+
     def _set_up(self) -> Coro[None]:
-        """Join the nodes, and wait until each range is led by its first holder and the placement driver is replicated."""
+        """Join the nodes, and wait until each range's first holder leads it and the placement driver is replicated."""
         router = self._admin.client.router
         membership = MembershipAdmin(self._cluster, self._admin.spawn, router, allow_eager=False)
         if self._nodes[0] not in self._holders:
@@ -194,7 +204,7 @@ class MeteredCluster:
             if listing is None or len(listing.ranges) < len(self._nodes):
                 continue
             leaders = {each.descriptor.group_id: each.leader for each in listing.ranges}
-            wanted = {group_id: self._holders[(group_id - 1) % len(self._holders)].node for group_id in leaders}
+            wanted = {group_id: self._holders_of(group_id)[0].node for group_id in leaders}
             misplaced = [MoveLeader(group_id, node) for group_id, node in wanted.items() if leaders[group_id] != node]
             if misplaced:
                 yield from Gather(tuple(router.call_pd(each, REQUEST_SECONDS) for each in misplaced))

@@ -181,21 +181,14 @@ class MeteredCluster:
                 node.disk.replica_states[index + 1] = (1, replica_state)
 
     def _holders_of(self, group_id: int) -> list[MeteredNode]:
-        """Return the nodes of a range, with its leader first.
-
-        A range that is left over goes to the middle nodes. The first ones also hold the placement driver, and the
-        scheduler would relieve them.
-        """
-        count = len(self._holders)
-        first = group_id - 1 if group_id <= count else count // 2
-        return [self._holders[(first + offset) % count] for offset in range(REPLICAS)]
+        """Return the nodes of a range, with its leader first."""
+        return [self._holders[(group_id - 1 + offset) % len(self._holders)] for offset in range(REPLICAS)]
 
     def _set_up(self) -> Coro[None]:
         """Join the nodes, and wait until each range's first holder leads it and the placement driver is replicated."""
         router = self._admin.client.router
         membership = MembershipAdmin(self._cluster, self._admin.spawn, router, allow_eager=False)
-        if self._nodes[0] not in self._holders:
-            self._keep_oracle_apart()
+        self._hold_replicas()
         for node in self._nodes[1:]:
             yield from membership.join(node)
         while True:
@@ -211,13 +204,13 @@ class MeteredCluster:
             elif getattr((yield from router.call_pd(GetClusterStatus(), REQUEST_SECONDS)), "fault_tolerance", 0):
                 return
 
-    def _keep_oracle_apart(self) -> None:
-        """Stop the scheduler from evening out the replica counts of the first node while the cluster is still idle."""
+    def _hold_replicas(self) -> None:
+        """Stop the scheduler from evening out the replica counts. It leaves out the nodes that it believes slow."""
         first = self._nodes[0]
         assert first.store is not None, "the first node must be running"
         catalog = first.store.replicas.by_group[PD_GROUP_ID].machine
         assert isinstance(catalog, ClusterCatalog), "the first node must hold the catalog"
-        catalog.cluster_view._slow_nodes[first.node] = inf
+        catalog.cluster_view._slow_nodes.update({each.node: inf for each in self._nodes})
 
     def _put_forever(self, database: KvDatabase, keys: list[bytes]) -> Coro[None]:
         while True:

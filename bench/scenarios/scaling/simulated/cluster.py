@@ -49,11 +49,12 @@ DATA_CENTER = LinkModel("data center", (0.0001, 0.0001), 1.0, 0.0, 0.0, 1.0)
 SETUP_SECONDS_MAX = 120.0  # simulated
 REQUEST_SECONDS = 10.0
 POLL_SECONDS = 0.5
+SMALL_FRAME_BYTES = 48  # The cost of a frame covers this many bytes, which hold a timestamp request or its reply.
 
 
 @dataclass(frozen=True, slots=True)
 class CostModel:
-    """CPU microseconds for each frame received or sent and each log write, and for each byte of a frame."""
+    """CPU microseconds for each frame received or sent and each log write, and for each further byte of a frame."""
 
     frame_us: float
     byte_us: float
@@ -72,8 +73,9 @@ class MeteredNode(SimNode):
         if self.costs is not None:
             received = [event for event in self.stepper.last_events if type(event) is Frame]
             payloads = [each.payload for each in received] + [payload for _, _, payload in effects.sends]
-            frames, size = len(payloads) + (effects.record is not None), sum(map(frame_bytes, payloads))
-            self.work.update(frames=frames, bytes=size)
+            frames, sizes = len(payloads) + (effects.record is not None), list(map(frame_bytes, payloads))
+            size = sum(max(0, each - SMALL_FRAME_BYTES) for each in sizes)
+            self.work.update(frames=frames, bytes=sum(sizes), further_bytes=size)
             for frame in received:
                 if frame.kind == REQUESTS:
                     self._count_placement_requests(frame)

@@ -1,7 +1,7 @@
 """Fits a cost model to real nodes, runs it on large simulated clusters, and reports the work per node.
 
 A timestamp request is one small frame in and one out, so half of its real cost is the cost of a frame. The cost of a
-byte is then chosen so that a put costs as much on three simulated nodes as on three real ones.
+larger frame's further bytes is then chosen so that a put costs as much on three simulated nodes as on three real ones.
 """
 
 from collections.abc import Generator
@@ -69,7 +69,7 @@ def fit_costs(real: RealCosts, params: SimulatedParams) -> CostModel:
     for _ in range(FIT_ROUNDS):
         window = cluster.measure(costs, PUTS_MIN)
         remaining_us = real.put_us * window.puts - costs.frame_us * window.total("frames")
-        costs = CostModel(costs.frame_us, max(0.0, remaining_us / window.total("bytes")))
+        costs = CostModel(costs.frame_us, max(0.0, remaining_us / window.total("further_bytes")))
     return costs
 
 
@@ -86,7 +86,7 @@ def simulate(size: int, costs: CostModel, params: SimulatedParams, progress: Pro
 
 
 def _figures(window: Window, costs: CostModel) -> ResultRow:
-    node_us = [each["frames"] * costs.frame_us + each["bytes"] * costs.byte_us for each in window.work]
+    node_us = [each["frames"] * costs.frame_us + each["further_bytes"] * costs.byte_us for each in window.work]
     placement_us = 2 * costs.frame_us * (window.total("timestamp_frames") + window.total("other_placement_frames"))
     leader_us = max(zip((each["timestamp_frames"] for each in window.work), node_us, strict=True))[1]
     window_us, size = window.seconds * 1e6, len(window.work)

@@ -6,7 +6,7 @@ import pytest
 
 from argosy.bench.scenarios.scaling.simulated import run as simulated
 from argosy.bench.scenarios.scaling.simulated.calibration import RealCosts
-from argosy.bench.scenarios.scaling.simulated.cluster import CostModel
+from argosy.bench.scenarios.scaling.simulated.cluster import CostModel, MeteredCluster
 
 PARAMS = simulated.SimulatedParams(inflight=16)
 
@@ -33,6 +33,13 @@ def test_node_of_the_oracle_does_nothing_else_in_a_large_cluster():
     row = simulated.simulate(5, CostModel(100.0, 2.0), replace(PARAMS, apart_from=5), lambda text: None)
     assert row["shape"]["oracle_apart"]
     assert row["cores_of_placement_node"] < row["cores_of_median_node"] / 4
+
+
+def test_timestamp_request_costs_two_frames_and_no_bytes():
+    cluster = MeteredCluster(4, 1, lambda text: None, oracle_apart=True)
+    cluster.start(4)
+    oracle = cluster.measure(CostModel(10.0, 0.1), 200).work[0]
+    assert oracle["further_bytes"] < oracle["bytes"] / 20
 
 
 def test_limit_is_where_timestamp_requests_fill_a_core():

@@ -56,7 +56,7 @@ share_option = click.option(
     help="Keep this many puts in flight per node. Gets use twice that, YCSB a quarter and transfers an eighth.",
 )
 @click.option(
-    "--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long, or four times as long for tpcc."
+    "--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long, or four times as long for tpcc."
 )
 @click.option(
     "--runs", default=3, type=click.IntRange(1), help="Report the mean of this many runs. The sizes take turns."

@@ -41,5 +41,5 @@ def test_missing_programs_are_named(tmp_path, monkeypatch):
     assert "not installed: initdb, postgres, pg_isready, pgbench, psql" in str(CliRunner().invoke(pgbench).exception)
     suite = Suite(tmp_path, 10.0, 1, lambda text: None)
     suite.run(environment_row("suite", {}), SECTIONS)
-    (note,) = [row["note"] for row in suite.rows[1:]]
-    assert note.startswith("Not measured: not installed: initdb")
+    assert [row["part"] for row in suite.rows[1:]] == ["pgbench", "tpcc", "sql-bulk"]
+    assert all(row["note"].startswith("Not measured: not installed: initdb") for row in suite.rows[1:])

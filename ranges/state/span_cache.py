@@ -101,9 +101,8 @@ class SpanCache:
         span = self._spans[index]
         weight = span.weight // 2
         sides = [CachedSpan(span.first, first, span.ts, weight), CachedSpan(last, span.last, span.ts, weight)]
-        self._replace(
-            index, index + 1, [side for side in sides if side.first < side.last and weight >= RUN_KEYS_MIN // 2]
-        )
+        is_worth_keeping = weight > 0 and weight >= RUN_KEYS_MIN // 2
+        self._replace(index, index + 1, [side for side in sides if side.first < side.last and is_worth_keeping])
 
     def exclude_all(self, prefixes: list[bytes]) -> None:
         """Take one or more keys, which are sorted, out of their spans."""

@@ -5,7 +5,6 @@ import pytest
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres import cursors
 from argosy.sql.postgres.portals import PORTALS_MAX
-from tests.sql.session.test_session import record_reads
 
 
 @pytest.fixture
@@ -22,14 +21,6 @@ def test_types_are_known_before_any_value(pg):
         with pytest.raises(SqlError, match=state):
             pg.prepare(name, text)
     assert pg.prepare("", " -- nothing").is_empty
-
-
-def test_lone_point_query_is_one_request_and_a_block_reads_the_version_once(pg, monkeypatch):
-    pg.prepare("s", "SELECT v FROM t WHERE k = $1")
-    counts = record_reads(monkeypatch)
-    assert (pg.execute("s", 1).rows, pg("BEGIN"), counts) == ([("a",)], "BEGIN", [2])
-    pg.execute("s", 1), pg.execute("s", 2), pg("COMMIT")
-    assert counts == [2, 2, 1]
 
 
 def test_dialects_do_not_share_plans(pg, run):

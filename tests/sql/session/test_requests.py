@@ -82,6 +82,18 @@ def test_statement_costs_one_request(requests, level, text, request_name):
     assert requests(level, text, 1) == [[(request_name, int(request_name != "ScanRequest"))]]
 
 
+def test_point_query_outside_a_block_is_one_read(run):
+    pg, rounds = PostgresClient(PostgresEngine(run.engine.database.router), run.wait), []
+    pg(SCHEMA)
+    pg.prepare("s", "SELECT v FROM a WHERE k = $1")
+    pg.execute("s", 1)
+    pg.wait = lambda coroutine: run.wait(recording(coroutine, rounds))
+    assert pg.execute("s", 2).rows == [(0,)]
+    assert [[(type(each).__name__, len(each.keys)) for each in messages] for messages in rounds] == [
+        [("ReadRequest", 1)]
+    ]
+
+
 def test_parents_are_fetched_in_one_round_and_entries_that_cannot_exist_are_not(requests):
     insert = "INSERT INTO child VALUES ($1, 1, 2, NULL)"
     assert requests("SERIALIZABLE", insert, 1) == [[("ReadRequest", 1)], [("ReadRequest", 2)]]

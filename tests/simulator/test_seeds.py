@@ -1,6 +1,6 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test` runs the first five seeds of a workload, and `make test-long` the others. For more, run `make soak`
+`make test` runs the first two seeds of a workload, and `make test-long` the others. For more, run `make soak`
 or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
@@ -30,7 +30,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-locks": 1,
     "sql-rows": 1,
 }
-SEEDS_PER_TEST = 5
+SEEDS_PER_TEST = 2
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")
 

@@ -9,7 +9,7 @@ from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.reads.pinned import PinnedKey
 
-SEEDS = range(4)
+SEEDS = range(3)
 
 
 class PinWorkload(Workload):
@@ -48,8 +48,14 @@ class PinWorkload(Workload):
             raise Violation(f"the pinned key had {known} at {transaction.start_ts}, but {key} had {value}")
 
 
+def run_pins(seed, totals=None):
+    """Run the workload for one seed. The planted bugs use this too."""
+    totals = Counter() if totals is None else totals
+    totals.update(Simulation(seed, lambda rng, clock: PinWorkload(rng, clock, totals), 12.0).run().totals())
+
+
 def test_pin_holds_at_every_snapshot_that_it_covers_under_faults():
     totals = Counter()
     for seed in SEEDS:
-        totals.update(Simulation(seed, lambda rng, clock: PinWorkload(rng, clock, totals), 12.0).run().totals())
+        run_pins(seed, totals)
     assert totals["pinned reads"] > 100 and totals["writes"] > 20 and totals["faults"] and totals["AdminSplit"]

@@ -97,7 +97,7 @@ RETAINED_WHEN_IDLE = {
     "ReplicaManager._lagging": "groups, until their next Ready",
     "CoroutineRunner._sleeping": "background tasks that run on every node",
     "CoroutineRunner._signal_waits": "those of the tasks that wait for a signal",
-    "CoroutineRunner._timers": "the timers of those tasks",
+    "CoroutineRunner._timers": "the timers of those tasks, and those of finished waits until the next sweep",
     "CoroutineRunner._busy_until": "a time for each node",
     "ReplicaTimers._timeouts": "timeouts of woken tokens, for a few seconds; the placement driver is never idle",
     "Dispatcher._closed_connections": "client connections that closed shortly before the most recent one",
@@ -155,6 +155,7 @@ def check_bounds(node: Any) -> None:
 def leaked_containers(node: Any) -> dict[str, int]:
     """Return the containers that hold more than they should on an idle node, with their sizes."""
     bounds = dict.fromkeys(RETAINED_WHEN_IDLE, IDLE_SIZE_MAX) | dict.fromkeys(GROWS_WITH_DATA, sys.maxsize)
+    bounds["CoroutineRunner._timers"] = node.store.coroutines._sweep_threshold
     if not node.store.settings.leases:
         bounds |= dict.fromkeys(RETAINED_WITHOUT_LEASES, IDLE_SIZE_MAX)
     logs = sum(log != RecoveredLog(log.hard_state) for log in node.store.replicas._logs_without_state.values())

@@ -48,7 +48,7 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
     with open_worker_slots(len(plans)) as slots:
         for (number, plan), slot in zip(plans.items(), slots, strict=True):
             descriptors = {name: each.fileno() for name, each in listeners.items() if number == 1 or name == "pg"}
-            stores.append(_Store(number, plan, descriptors, slot, stores[0] if stores else None, stop_all, log))
+            stores.append(_Store(number, plan, descriptors, slot, tuple(stores), stop_all, log))
         trio.run(_supervise, stores, stop_all)
     if failure := next(filter(None, [store.failure for store in stores]), None):
         raise NodeError(failure)
@@ -103,22 +103,26 @@ class _Store(ProcessSupervisor):
         options: dict[str, Any],
         listeners: dict[str, int],
         slot: WorkerSlot,
-        first: "_Store | None",
+        earlier: "tuple[_Store, ...]",
         stop_all: Callable[[], None],
         log: Log,
     ) -> None:
         super().__init__("store", log.bind(store=number))
         self.node, self.address, self.failure = 0, "", ""
         self._number, self._options, self._listeners, self._slot = number, options, listeners, slot
-        self._first, self._stop_all = first, stop_all
+        self._earlier, self._stop_all = earlier, stop_all
         self._settled = threading.Event()  # It is set when the store serves, or has ended without doing so.
 
     def run(self) -> None:
-        """Keep the store running. A further store waits for the first, which locks the directory and lets it join."""
-        if (first := self._first) is not None:
-            first._settled.wait()
+        """Keep the store running. A further store waits for the first, which locks the directory and lets it join.
+
+        A new store also waits for its predecessor, so that the node ids are in the order of the directories.
+        """
+        if self._earlier:
+            first = self._earlier[0]
+            (first if os.path.exists(self._options["data"]) else self._earlier[-1])._settled.wait()
             if not first.node:
-                return
+                self.stop()
             self._options["labels"] = [*self._options["labels"], f"{FIRST_STORE_LABEL}={first.node}"]
             self._options["join"] = ",".join(filter(None, [first.address, self._options["join"]]))
         try:
@@ -145,7 +149,7 @@ class _Store(ProcessSupervisor):
         if self._stopping.is_set():
             return
         if self._child is not None and self._child.returncode == EXIT_REMOVED:
-            if self._first is not None:
+            if self._earlier:
                 self._log.info(f"the store is not restarted; delete {self._options['data']} and lower --cores")
             self.stop()
         elif not self.node:

@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo test test-long stress soak fuzz chaos compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
+.PHONY: help demo test test-long stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full mutants clean
 .DEFAULT_GOAL := help
 
 help:
@@ -24,7 +24,8 @@ help:
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
 	@echo "make bench-full     Run the same benchmarks and the long ones (up to an hour)."
-	@echo "make compiled       Build a faster, compiled Argosy in build/compiled. Needs a C compiler."
+	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler."
+	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL and locks with PostgreSQL (2 minutes). Options: SEED=, COUNT=, DURATION=."
@@ -109,22 +110,28 @@ bench: $(READY)
 bench-full: $(READY)
 	$(BIN)/python -m argosy.bench suite --full $(if $(OUTPUT),--output $(OUTPUT))
 
-# `make bench` and `argosy bench` then measure this build. build/ is removed first, or stale files would be included.
-compiled: $(READY)
-	rm -rf build
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --target build/compiled \
+# build/ is removed first, or stale files would be included. The environment already has the build's requirements.
+wheel: $(READY)
+	rm -rf build dist
+	$(BIN)/python -m pip wheel --quiet --disable-pip-version-check --no-deps --no-build-isolation --wheel-dir dist \
 		--config-settings compile=yes .
+	@ls dist/*.whl
 
-# Only the real-process tests run here. The others inject their own components into a node, which compiled classes refuse.
+# `make bench` and `argosy bench` then measure this build.
+compiled: wheel
+	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --target build/compiled dist/*.whl
+
+# The real-process tests and SQL's scripts run here. Many others inject their own components, which compiled classes refuse.
 # The upgrade tests patch a copy of the source tree, which the build does not have.
 test-compiled: compiled
 	cp -r pyproject.toml Makefile *.md docs tests examples build/compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
-		tests/live tests/bench --ignore tests/live/test_upgrade.py
+		tests/live tests/bench tests/sql/logictest tests/argosy/gateway/postgres tests/argosy/gateway/rpc \
+		--ignore tests/live/test_upgrade.py -k "not test_internal_error_ends_only_the_statement"
 
 # The simulator must find every injected bug. PART names one of the lists in tests/mutants.
 mutants: $(READY)
 	$(BIN)/python -m tests.mutants $(if $(PART),--part $(PART))
 
 clean:
-	rm -rf $(VENV) build *.egg-info .pytest_cache .hypothesis .ruff_cache .mypy_cache
+	rm -rf $(VENV) build dist *.egg-info .pytest_cache .hypothesis .ruff_cache .mypy_cache

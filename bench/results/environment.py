@@ -38,7 +38,10 @@ def software_versions() -> dict[str, str]:
             versions[name] = version(name)
         except PackageNotFoundError:
             continue
-    if not str(argosy.node.raftstore.store.__file__).endswith(".py"):
+    build = versions["build"] = (
+        "interpreted" if str(argosy.node.raftstore.store.__file__).endswith(".py") else "compiled"
+    )
+    if build == "compiled":
         versions["argosy"] = f"{versions.get('argosy', '')} compiled".strip()
     versions["sqlite3"] = sqlite3.sqlite_version
     commit = _first_output_line("git", "-C", str(Path(__file__).parent), "rev-parse", "--short", "HEAD")

@@ -288,7 +288,7 @@ class Replica:
         if wait.coroutine is not None and token not in pending.running_tokens:
             pending.running_tokens.add(token)
             self.store.start_task(wait.coroutine, lambda _, __: self._on_wait_task_done(token))
-        if token is not NEXT_ENTRY_TOKEN:
+        if token != NEXT_ENTRY_TOKEN:
             self.unpark(NEXT_ENTRY_TOKEN)
 
     def _on_wait_task_done(self, token: Hashable) -> None:

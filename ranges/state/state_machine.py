@@ -11,6 +11,8 @@ from math import inf
 from struct import Struct, unpack_from
 from typing import Any, Final, NamedTuple
 
+from mypy_extensions import mypyc_attr
+
 from argosy.node.base.codec import decode_trusted
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.state_machine import (
@@ -86,6 +88,7 @@ def pack_entry_header(range_version: int, commit_ts: int = 0, request_ts: int = 
     return _ENTRY_HEADER.pack(commit_ts, request_ts, range_version, extra_count)
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class LeaderObserver:
     """An upper layer that keeps state of its own on a range's leader. This base class keeps none."""
 

@@ -162,13 +162,13 @@ class PostgresSession:
         """
         try:
             self._commands.check_allowed(portal.prepared.parsed.statement)
-            if portal.cursor is None:
+            if (cursor := portal.cursor) is None:
                 self._transactions.start_statement()
                 yield from self._commands.start(portal, last)
                 assert portal.cursor is not None, "a portal that has started has a cursor"
                 return portal.cursor.read_nowait(limit or FETCH_ALL)
             self._objects.note_read(portal)
-            rows = yield from portal.cursor.read(limit or FETCH_ALL)
+            rows = yield from cursor.read(limit or FETCH_ALL)
             yield from self._engine.workspace.pace(len(rows))
         except SqlError as error:
             raise self._client_error(error, portal.prepared.offset) from None

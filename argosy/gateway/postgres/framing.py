@@ -28,7 +28,7 @@ class MessageQueue:
         self._queued_bytes = 0
         self._partial = bytearray()  # the start of the next message
         self._needed = 0  # `_partial` is not looked at before it has this many bytes.
-        self._discarding: float = 0  # the bytes of a refused message that are still to come
+        self._discarding = 0.0  # the bytes of a refused message that are still to come
 
     @property
     def size(self) -> int:
@@ -56,7 +56,7 @@ class MessageQueue:
                 return
             if length > SMALL_MESSAGE_BYTES and (length > MESSAGE_BYTES_MAX or not has_memory):
                 self.messages.append((kind, _refusal(length)))
-                self._discarding = max(end - size, 0)
+                self._discarding = max(float(end - size), 0.0)
             elif end > size:
                 self._needed = 1 + length
                 break

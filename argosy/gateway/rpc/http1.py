@@ -122,11 +122,12 @@ class Http1Connection(Connection):
             except h11.RemoteProtocolError as error:
                 self._refuse(error.error_status_hint)
                 return
-            if type(event) is h11.Request:
+            kind = type(event)  # The event stays untyped, because h11 declares its bytearrays as bytes.
+            if kind is h11.Request:
                 self._start(event)
             elif event is h11.NEED_DATA or event is h11.PAUSED:
                 return
-            elif self._request is not None and type(event) is h11.Data:
+            elif self._request is not None and kind is h11.Data:
                 self._request.receiver.on_data(bytes(event.data))
             elif self._request is not None:
                 self._request.receiver.on_end()

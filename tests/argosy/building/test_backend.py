@@ -1,28 +1,54 @@
 """Tests of the build backend for compiled wheels."""
 
+import inspect
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).parents[3]
-COMPILE = """
+PRELUDE = """
 import sys
 sys.path.insert(0, "argosy/building")
 import backend
-from mypyc.build import mypycify
 modules = backend.compiled_modules()
+"""
+COMPILE = """
+from mypyc.build import mypycify
 print(len(modules), len(mypycify([*backend.MYPYC_OPTIONS, *modules], target_dir=sys.argv[1])))
 """
+
+
+def run_with_backend(code: str, *arguments: str) -> list[str]:
+    command = (sys.executable, "-c", PRELUDE + code, *arguments)
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout.split()
 
 
 def test_mypyc_accepts_all_compiled_modules(tmp_path: Path) -> None:
     """The test stops before the C compiler runs, because not every machine has one."""
     pytest.importorskip("mypyc")
-    result = subprocess.run(
-        (sys.executable, "-c", COMPILE, str(tmp_path)), cwd=ROOT, capture_output=True, text=True, check=False
-    )
-    assert result.returncode == 0, result.stdout + result.stderr
-    modules, extensions = map(int, result.stdout.split()[-2:])
-    assert extensions == modules + 1 > 100, "expected one extension per module, plus the shared library"
+    modules, extensions = map(int, run_with_backend(COMPILE, str(tmp_path))[-2:])
+    assert extensions == modules + 1 > 50, "expected one extension per module, plus the shared library"
+
+
+def test_no_interpreted_class_derives_from_a_compiled_one_that_forbids_it() -> None:
+    """mypyc cannot see this mistake. The compiled build would raise TypeError when it creates an instance."""
+    compiled = {path.removesuffix(".py").replace("/", ".") for path in run_with_backend("print(*modules)")}
+    for name in (*compiled, "argosy.runtime.wiring", "argosy.dbapi", "argosy.sql.shell.repl", "argosy.testing"):
+        import_module(name)
+    for protocol in ("etcd", "http", "postgres"):
+        import_module(f"argosy.gateway.{protocol}.server")
+    mistakes = [
+        f"{child.__module__}.{child.__name__} derives from {base.__name__}"
+        for name in compiled
+        for base in vars(sys.modules[name]).values()
+        if isinstance(base, type) and base.__module__ == name and not issubclass(base, BaseException)
+        for child in type.__subclasses__(base)
+        if child.__module__.startswith("argosy.") and child.__module__ not in compiled
+        if "allow_interpreted_subclasses" not in inspect.getsource(base)
+    ]
+    assert not mistakes

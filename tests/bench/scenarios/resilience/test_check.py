@@ -46,7 +46,7 @@ def test_json_output_starts_with_the_environment(monkeypatch):
     assert row == {"peer": "argosy", "seen": 5}
     assert about["about"]["parameters"]["seed"] == 9
     assert about["about"]["machine"]["cores"] >= 1
-    assert {"python", "trio", "sqlite3"} <= about["about"]["versions"].keys()
+    assert {"python", "trio", "sqlite3", "build"} <= about["about"]["versions"].keys()
 
 
 def test_ctrl_c_in_an_exception_group_exits_with_130(monkeypatch):

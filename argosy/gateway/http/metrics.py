@@ -18,7 +18,7 @@ from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.shared import SharedQuery
 from argosy.node.base.errors import NodeError
-from argosy.node.storage.disk.data_dir import store_directories, stored_node_id
+from argosy.node.storage.disk.data_dir import store_directories, stored_identity
 from argosy.node.transport.certificates import read_certificates
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
 from argosy.runtime.monitoring.messages import BUCKET_SECONDS, Buckets, GetNodeMetrics, NodeMetricsResponse
@@ -76,6 +76,7 @@ class _Families:
 class _StoreInfo(NamedTuple):
     node: int
     pid: int
+    address: str = ""
 
 
 class MetricsPage:
@@ -98,6 +99,8 @@ class MetricsPage:
                 _read_machine, config, abandon_on_cancel=True, limiter=self._disk_thread
             )
             self._stores |= stores
+            addresses = [(store.node, store.address) for store in stores.values()]
+            self._gateway.database.router.range_cache.update_addresses(addresses)
         async with trio.open_nursery() as nursery:
             for number, store in self._stores.items():
                 nursery.start_soon(self._scrape_store, store, by_store.setdefault(number, []))
@@ -183,8 +186,8 @@ def _read_machine(config: GatewayConfig) -> tuple[dict[int, _StoreInfo], dict[in
     directories = store_directories(root) if config.store else {0: root}
     for number, directory in directories.items():
         with suppress(NodeError, OSError, ValueError):
-            if number > 1 and (node := stored_node_id(directory)):
-                stores[number] = _StoreInfo(node, int((directory / "lock").read_text()))
+            if number > 1 and (identity := stored_identity(directory)) and identity.node:
+                stores[number] = _StoreInfo(identity.node, int((directory / "lock").read_text()), identity.address)
     return stores, {number: list(_machine_families(config, each)) for number, each in directories.items()}
 
 

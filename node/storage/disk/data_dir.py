@@ -283,10 +283,9 @@ def store_directories(root: Path, count: int = 0) -> dict[int, Path]:
     return {1: root, **{number: root / f"store{number}" for number in sorted(present + missing)}}
 
 
-def stored_node_id(path: Path) -> int:
-    """Return the directory's node id without locking it, or 0 if it has none. Raises `DirectoryError`."""
-    identity = _read_identity(path)[1]
-    return 0 if identity is None else identity.node
+def stored_identity(path: Path) -> StoredIdentity | None:
+    """Return the directory's identity, if it has one, without locking it. Raises `DirectoryError`."""
+    return _read_identity(path)[1]
 
 
 def _open_lock_file(root: Path) -> int:

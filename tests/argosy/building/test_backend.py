@@ -1,6 +1,7 @@
 """Tests of the build backend for compiled wheels."""
 
 import inspect
+import pkgutil
 import subprocess
 import sys
 from importlib import import_module
@@ -39,10 +40,9 @@ def test_mypyc_accepts_all_compiled_modules(tmp_path: Path) -> None:
 def test_no_interpreted_class_derives_from_a_compiled_one_that_forbids_it() -> None:
     """mypyc cannot see this mistake. The compiled build would raise TypeError when it creates an instance."""
     compiled = {path.removesuffix(".py").replace("/", ".") for path in run_with_backend("print(*modules)")}
-    for name in (*compiled, "argosy.runtime.wiring", "argosy.dbapi", "argosy.sql.shell.repl", "argosy.testing"):
-        import_module(name)
-    for protocol in ("etcd", "http", "postgres"):
-        import_module(f"argosy.gateway.{protocol}.server")
+    for module in pkgutil.walk_packages(import_module("argosy").__path__, "argosy."):
+        if not module.name.endswith("__main__"):
+            import_module(module.name)
     mistakes = [
         f"{child.__module__}.{child.__name__} derives from {base.__name__}"
         for name in compiled

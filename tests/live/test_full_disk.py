@@ -154,7 +154,9 @@ def test_small_disk_rejects_writes_early_and_resumes(tmp_path):
     assert [str(mount_point) in line for line in result.stdout.splitlines()] == [True] * 3
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS)
+@pytest.mark.parametrize(
+    "scenario", [pytest.param(each, marks=[pytest.mark.long] * (index > 1)) for index, each in enumerate(SCENARIOS)]
+)
 def test_deletes_recover_a_full_disk(tmp_path, scenario):
     require_mount_namespace()
     command = ["unshare", "-rm", sys.executable, "-m", "tests.live.full_disk_scenarios", scenario, str(tmp_path)]

@@ -64,6 +64,7 @@ def test_failure_report_shows_the_replay_command_and_required_faults(failing_sch
 
 
 @pytest.mark.parametrize("fault", sorted(FRAME_FAULT_DESCRIPTIONS))
+@pytest.mark.long
 def test_trace_reports_each_frame_fault(fault):
     for seed in range(14, 44):  # In most runs, no reply between nodes is eligible for a connection reset.
         simulation, lines = Simulation(seed, seconds=SECONDS, nodes=3, ranges=6), []

@@ -63,6 +63,7 @@ def test_guarantees_hold_under_faults(workload, first, record_totals):
         assert reached or not probes
 
 
+@pytest.mark.long
 def test_guarantees_hold_without_leases(record_totals):
     with measure_coverage(PROBES) as reached:
         for seed, workload in enumerate(WITHOUT_LEASES):

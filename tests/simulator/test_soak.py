@@ -86,6 +86,7 @@ def test_probes_count_events_without_changing_the_history():
     assert counts["txn: one-phase commit (C2)"] > 0
 
 
+@pytest.mark.long
 def test_results_add_up_and_report_coverage_gaps():
     result = SoakResult()
     for seed in (1, 2):
@@ -131,6 +132,7 @@ def test_every_workload_gets_every_kind_of_run():
         assert {run.workload for run in runs if kind(run)} == set(WORKLOADS)
 
 
+@pytest.mark.long
 def test_interrupted_soak_keeps_its_results():
     soak = Soak(1, 1.0, 2, print)
 

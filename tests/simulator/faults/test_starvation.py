@@ -56,7 +56,7 @@ def elections_during(harness: ClusterHarness, seconds: float) -> int:
 
 
 @pytest.mark.parametrize("starved", [1, 2, 3])
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
 def test_starved_cluster_keeps_its_leaders_and_takes_writes(seed: int, starved: int) -> None:
     """Without margins, a minute has about 200 elections. With one starved node, balancing used to cause them."""
     harness = split_cluster(seed)

@@ -221,7 +221,7 @@ def step(pair: DatabasePair, generator: WriteGenerator, table: Table) -> None:
         pair.query(*generator.bind_parameters(text), ordered)
 
 
-@pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
+@pytest.mark.parametrize("batch_size", [None, pytest.param(2, marks=pytest.mark.long)], indirect=True)
 def test_random_statements_match_sqlite(run, batch_size, example_settings):
     @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))

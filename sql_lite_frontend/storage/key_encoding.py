@@ -5,7 +5,7 @@ collide with keys of the key-value API.
 
     storage id, index id, value, value, …      a row (index 1) or an entry of a secondary index
     storage id, 0                              the counter of a table's generated keys
-    0, 0                                       the catalog version, which every statement reads
+    0, 0                                       the catalog version, on which every statement depends
     0, 1                                       the next table id
     0, 2, name                                 a table descriptor
     0, 3, prefix                               a dropped table or index whose data is not yet purged

@@ -338,7 +338,7 @@ def test_only_a_single_complete_key_is_a_point_read(run):
         assert run("SELECT v FROM t WHERE a = ? AND b IN (1, 2)", (1,)) == [("a",), ("b",)]
 
 
-def test_row_prefetched_for_a_stale_plan_is_ignored(table):
+def test_row_read_for_a_stale_plan_is_ignored(table):
     text, other = "SELECT v FROM t WHERE k = ?", table.new_session()
     other.engine = SqlEngine(table.engine.database.router)
     other.session = other.engine.session()

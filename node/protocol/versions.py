@@ -33,7 +33,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 1)
-CLUSTER_VERSIONS: Final = VersionRange(1, 5)
+CLUSTER_VERSIONS: Final = VersionRange(1, 6)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -4,6 +4,7 @@ from typing import Final
 
 from argosy.node.base.config import ENTRY_BYTES_MAX
 
+SIZES_VERSION: Final = 6  # the cluster version that has long keys, large values and large transactions
 KEY_BYTES_MAX: Final = 400  # an escaped user key, without its key space byte and terminator
 KEY_BYTES_LMDB_MAX: Final = 511
 ROW_OVERHEAD_BYTES: Final = 1 + 2 + 18  # key space byte, terminator and the longest suffix

@@ -297,6 +297,9 @@ class Tag:
     EXACT_COMMIT_REQUEST: Final = 543
     PAUSE_WRITES: Final = 544
 
+    # txn/requests/versioned.py
+    SCAN_HEADS: Final = 600
+
     # txn/requests/check.py, and its reply
     CHECK_KEYS: Final = 570
     KEYS_CHECKED: Final = 571

@@ -137,12 +137,18 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Scan on the leader, applying rules R1 to R4 to the covered part."""
+        return self.evaluate(machine, request, min(self.bytes_max, SCAN_BYTES_MAX), None)
+
+    def evaluate(
+        self, machine: RangeStateMachine, request: Request, bytes_max: int, versions: list[int] | None
+    ) -> Answer | Wait:
+        """Scan like `read`, up to `bytes_max`. The version of each row is appended to `versions`, if that is given."""
         read_ts = self.read_ts or request.ts
         if read_ts < machine.safe_point:
             return Answer(BelowSafePoint(machine.safe_point))
         leader_state = machine.active_leader_state
         first, last = self.clip_to_range(machine)
-        result = scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
+        result = scan_span(machine, first, last, read_ts, self.limit, bytes_max, self.reverse, versions)
         request.keys_scanned = result.keys_scanned
         if result.resume_key is not None:
             first, last = (result.resume_key, last) if self.reverse else (first, result.resume_key)
@@ -157,7 +163,7 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
     def read_applied(self, machine: RangeStateMachine, request: Request) -> ScanResponse | None:
         """Scan applied data only, for a follower read (rule R4). Returns None if an intent blocks the scan."""
         read_ts, (first, last) = self.read_ts or request.ts, self.clip_to_range(machine)
-        result = scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
+        result = scan_span(machine, first, last, read_ts, self.limit, min(self.bytes_max, SCAN_BYTES_MAX), self.reverse)
         request.keys_scanned = result.keys_scanned
         return None if result.intent is not None else self._response(machine, result, read_ts)
 

@@ -52,6 +52,7 @@ from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.versioned import ScanHeads
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
 RequestResponse = tuple[Any, Any]  # a request and its response
@@ -168,7 +169,7 @@ class MvccModel:
     def _on_versioned_read(self, request: Request, response: Any) -> None:
         message: Any = request.message
         query, inner = message.query, response.response
-        self._reads.append((query, inner))
+        self._reads.append((message, response) if type(message) is ScanHeads else (query, inner))
         keys = query.keys if type(query) is ReadRequest else [key for key, _ in inner.rows]
         self._versioned_reads += [
             (key, inner.read_ts, version) for key, version in zip(keys, response.versions, strict=False)
@@ -252,6 +253,8 @@ class MvccModel:
                 history.check_values(
                     ((key, rows.get(key)) for key in history.keys_in_span(first, last)), response.read_ts
                 )
+            elif type(message) is ScanHeads:
+                history.check_heads(message, response)
             elif type(message) is CountRequest:
                 history.check_count(message, response)
             elif type(message) is ComputeRequest and response.result is not None:
@@ -335,6 +338,16 @@ class _VersionHistory:
                     f"a read of {key!r} at {read_ts} returned {value!r}, but the committed value is "
                     f"{self._value_before(key, read_ts)!r}"
                 )
+
+    def check_heads(self, message: ScanHeads, response: Any) -> None:
+        """Check the heads and sizes of a forward scan, with the same allowance as `check_values`."""
+        page = response.response
+        found = {key: (head, size) for (key, head), size in zip(page.rows, response.sizes, strict=True)}
+        for key in self.keys_in_span(message.query.start, page.resume_key or message.query.end):
+            values = [self._value_before(key, ts) for ts in (page.read_ts, page.read_ts + 1)]
+            heads = [None if each is None else (each[: message.head_bytes], len(each)) for each in values]
+            if found.get(key) not in heads:
+                raise Violation(f"a scan at {page.read_ts} returned {found.get(key)} for {key!r}, not {heads[0]}")
 
     def check_count(self, message: CountRequest, response: CountResponse) -> None:
         """Check a count. As in `check_values`, a write at exactly the read timestamp may or may not be visible."""

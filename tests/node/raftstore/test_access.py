@@ -34,6 +34,7 @@ CLIENT_REQUESTS = {
         "ReadRequest",
         "ScanRequest",
         "CountRequest",
+        "ScanHeads",
         "FollowerQuery",
         "FollowerCount",
         "Put",

@@ -72,6 +72,7 @@ def reads_of(key):
     return [
         *(read, scan, count, make("FollowerCount", count, False)),
         *[make("VersionedRead", each) for each in (read, scan)],
+        make("ScanHeads", scan, 0),
         *[make(name, each, False) for name in ("FollowerQuery", "FollowerVersionedRead") for each in (read, scan)],
         make("Refresh", ID, 1, 1, 2, (key,), ()),
         make("Refresh", ID, 1, 1, 2, (), ((key, end),)),

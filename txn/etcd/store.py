@@ -10,6 +10,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.pauses import pause_writers
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import TxnState
+from argosy.txn.etcd.counts import RemainingCounts
 from argosy.txn.etcd.errors import Compacted, FutureRevision, TimedOut
 from argosy.txn.etcd.execution import Execution, condition_of, read_range, stamp
 from argosy.txn.etcd.leases import EtcdLeases, fresh_revision
@@ -63,6 +64,7 @@ class EtcdStore:
     def __init__(self, database: KvDatabase) -> None:
         self.database = database.with_keyspace(ETCD_SPACE)
         self.leases = EtcdLeases(self.database)
+        self.counts = RemainingCounts()
 
     @property
     def known_revision(self) -> int:
@@ -82,7 +84,7 @@ class EtcdStore:
             row, commit_ts = yield from transaction.get_versioned(key)
             kvs = [] if row is None else [unpack(key, row, commit_ts)]
             return RangeResponse(revision_of(transaction.start_ts), kvs, False, len(kvs))
-        response = yield from read_range(View(transaction), request, Budget())
+        response = yield from read_range(View(transaction, self.counts), request, Budget())
         yield from transaction.ensure_start_ts()
         response.revision = revision_of(transaction.start_ts)
         return response

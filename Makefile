@@ -29,7 +29,7 @@ help:
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL and locks with PostgreSQL (2 minutes). Options: SEED=, COUNT=, DURATION=."
-	@echo "make test-apps      Install Django, Optuna, dbt and others, and check them on three nodes. ONLY=dbt runs one."
+	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
 $(READY): pyproject.toml

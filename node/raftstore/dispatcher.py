@@ -159,8 +159,9 @@ class Dispatcher(DispatchQueues):
         Every request passes here before it is proposed, so this is where one that is too new is refused (rule UP1).
         """
         message = request.message
-        kind = message.kind
-        if message.since != FIRST_VERSION and (refusal := self._store.hooks.versions.refusal(message)) is not None:
+        kind, versions = message.kind, self._store.hooks.versions
+        is_gated = message.since != FIRST_VERSION or versions.version < versions.sizes_version
+        if is_gated and (refusal := versions.refusal(message)) is not None:
             self._store.reply(request, refusal)
         elif kind == "service":
             self._run_service(request)

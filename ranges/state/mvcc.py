@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from argosy.node.protocol.state_machine import StateView
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import (
+    HEAVY_KEY_BYTES,
     INTENT_KIND,
     INTENT_SUFFIX,
     ROLLBACK_SUFFIX,
@@ -25,6 +26,7 @@ from argosy.ranges.base.keys import (
     encode_key,
     encode_keys,
     encoded_key_end,
+    key_weight,
     version_commit_ts,
     version_suffix,
 )
@@ -349,9 +351,9 @@ class MvccStorage:
         changed_key, keys_scanned = None, 0
         start_suffix = version_suffix(start_ts)
         for prefix, suffix, row in self._scan_changed(encode_key(start), encode_key(end), start_ts):
-            if keys_scanned == limit:
+            if keys_scanned >= limit:
                 return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
-            keys_scanned += 1
+            keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
             if suffix[0] == VERSION_KIND and suffix >= start_suffix:
                 continue  # the newest version is at or below start_ts
             key = decode_key(prefix)
@@ -367,13 +369,20 @@ class MvccStorage:
         Most keys have a single live version, and are ruled out without a lookup of their own.
         """
         multi_row: set[bytes] = set()
-        first_rows = list(islice(self.scan_keys(first, last, multi_row=multi_row), limit + 1))
+        first_rows: list[tuple[bytes, bytes, bytes]] = []
+        resume_prefix = None
+        for first_row in self.scan_keys(first, last, multi_row=multi_row):
+            if limit <= 0:
+                resume_prefix = first_row[0]
+                break
+            first_rows.append(first_row)
+            limit -= key_weight(first_row[0])
         candidates = [
             prefix
-            for prefix, suffix, row in first_rows[:limit]
+            for prefix, suffix, row in first_rows
             if prefix in multi_row or suffix[0] != VERSION_KIND or row[:1] == _TOMBSTONE
         ]
-        return candidates, first_rows[limit][0] if len(first_rows) > limit else None
+        return candidates, resume_prefix
 
     def max_timestamp(self, first: bytes, last: bytes) -> int:
         """Return the largest timestamp in any row of [first, last). This reads all of the rows."""

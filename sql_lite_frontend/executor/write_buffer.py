@@ -9,7 +9,6 @@ from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
-from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Rows
@@ -247,7 +246,7 @@ class RowWriter:
         if len(rows) >= COLUMN_ROWS_MIN:
             columns = columns_of(rows)
             keys = encode_keys(self._prefix, self._key_values(tuple(columns)))
-            if max(map(len, keys)) <= SHORT_KEY_BYTES_MAX:
+            if max(map(len, keys)) <= KEY_BYTES_MAX:
                 buffer.put_many(keys, self._layout.encode_columns(columns), self._primary, must_be_absent)
                 return
         for row in rows:
@@ -279,7 +278,7 @@ class RowWriter:
         if is_key_too_long(key):
             raise SqlError(
                 "54000",
-                f"primary key exceeds the limit of {KEY_BYTES_MAX} bytes",
-                hint="each zero byte counts as two bytes",
+                f"primary key of {len(key)} bytes exceeds the limit of {KEY_BYTES_MAX} bytes",
+                hint="use a shorter primary key, and a unique index for the long values",
             )
         return key

@@ -21,6 +21,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "crowd": 15,
     "etcd": 3,
     "locks": 2,
+    "long-keys": 4,
     "queues": 1,
     "bulk": 1,
     "sql": 1,

@@ -11,6 +11,7 @@ from pathlib import Path
 from psycopg import Connection
 
 from argosy import Database
+from argosy.ranges.base.config import KEY_BYTES_MAX
 
 HEADER = re.compile(r"^-- (fixed|stream|holds): (.*)\n", re.MULTILINE)
 LITERALS = ", ".join(f"({number}, 'literal {number}')" for number in range(1, 10_001))
@@ -113,3 +114,28 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
     heads = list(map(key, range(half, half + 200)))
     yield Case("db.run taking the head", "fixed", lambda: [db.run(take_head) for _ in heads], lambda: heads)
     yield Case("db.queue", "fixed", queue, lambda: list(range(500)))
+    yield from long_key_cases(db, rows // 20)
+
+
+def long_key_cases(db: Database, rows: int) -> Iterator[Case]:
+    """Keys of the largest size, which share their first 3,000 bytes."""
+    prefix = b"long/".ljust(3_000, b"\x00")
+
+    def key(number):
+        return (prefix + b"%08d" % number).ljust(KEY_BYTES_MAX, b"x")
+
+    def pairs(numbers):
+        return ((key(number), b"value %d" % number) for number in numbers)
+
+    def scan(name, growth, numbers, **options):
+        return Case(name, growth, lambda: digest(db.scan(**options)), lambda: digest(pairs(numbers)), True)
+
+    everything, few, half = range(rows), range(0, rows, rows // 2_000 + 1), rows // 2
+    yield Case("db.batch of long keys", "stream", lambda: db.batch(pairs(everything)), lambda: rows)
+    values = [value for _, value in pairs(few)]
+    yield Case("db.get_many of long keys", "fixed", lambda: db.get_many(map(key, few)), lambda: values, True)
+    yield scan("db.scan of long keys", "stream", everything, prefix=prefix)
+    yield scan("db.scan of long keys backward", "stream", everything[::-1], prefix=prefix, reverse=True)
+    yield scan("db.scan of long keys with a limit", "fixed", range(half, half + 100), start=key(half), limit=100)
+    yield Case("db.count of long keys", "stream", lambda: db.count(prefix=prefix), lambda: rows, True)
+    yield Case("db.delete_range of long keys", "stream", lambda: db.delete_range(key(0), key(rows)), lambda: rows)

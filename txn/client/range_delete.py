@@ -1,6 +1,7 @@
 """Deletion of the keys in a span, by scanning them and deleting each one (rule K5)."""
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import key_weight
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
@@ -55,6 +56,8 @@ class BatchedDelete:
         resume_key: bytes | None = self._start
         while resume_key is not None and count < limit and pages < BATCH_PAGES:
             page = yield from transaction.scan_page(resume_key, self._end, limit - count)
-            transaction.write_many({key: None for key, _ in page.rows})
-            count, pages, resume_key = count + len(page.rows), pages + 1, page.resume_key
+            keys = [key for key, _ in page.rows]
+            transaction.write_many(dict.fromkeys(keys))
+            count, pages, resume_key = count + len(keys), pages + 1, page.resume_key
+            limit -= sum(map(key_weight, keys)) - len(keys)
         return count, resume_key

@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, cast
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import READ_KEYS_MAX
+from argosy.ranges.base.keys import key_weight
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.batching import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
-from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
+from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import coalesce_spans, read_error
 from argosy.txn.client.context import CommitGuard, CommitHook, Revalidation
 from argosy.txn.client.keyspace import Keyspace
@@ -202,16 +203,15 @@ class TxnState:
             {key: writes[key] for key in range_keys if key in writes} if writes else {}
         )
         missing = sorted({key for key in range_keys if key not in value_by_key})
-        routes = (
-            self._router.range_cache.route_keys(missing) if self._leader_reads and len(missing) <= READ_KEYS_MAX else []
-        )
+        is_direct = self._leader_reads and sum(map(key_weight, missing)) <= READ_KEYS_MAX
+        routes = self._router.range_cache.route_keys(missing) if is_direct else []
         if len(routes) > 1:
             yield from self.ensure_start_ts()
             messages = [ReadRequest(tuple(missing[part]), self.start_ts) for _, _, part in routes]
             missing = self._record_replies(
                 missing, routes, (yield send_to_leaders(routes, messages, RPC_TIMEOUT_SECONDS)), value_by_key
             )
-        batches = yield from self._router.batch_by_range(missing, bytes, unit_size, READ_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(missing, bytes, key_weight, READ_KEYS_MAX)
         values: tuple[tuple[bytes | None, ...], ...] = ()
         if len(batches) == 1:
             values = ((yield from self._read(batches[0])),)
@@ -322,7 +322,7 @@ class TxnState:
                     self.reads.update(dict.fromkeys(keys))
                 return fetched
         yield from self.ensure_start_ts()
-        batches = yield from self._router.batch_by_range(keys, bytes, unit_size, READ_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(keys, bytes, key_weight, READ_KEYS_MAX)
         values = yield from Gather(tuple(self._read(batch) for batch in batches))
         return tuple(value for batch_values in values for value in batch_values)
 

@@ -22,11 +22,12 @@ from argosy.node.base.coroutine import Coro, Gather, Send, Sleep, Spawn, Wait
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
+from argosy.ranges.base.keys import key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.batching import batch_timeout, run_in_batches
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MIN
-from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router, unit_size
+from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.chunk_buffer import ChunkBuffer
 from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems, new_commit_state, write_key, write_size
 from argosy.txn.coordinator.intent_resolver import (
@@ -259,7 +260,7 @@ class TxnCoordinator:
     def _refresh(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
         """Refresh the reads that are outside the write set. Returns Done, or the first failure."""
         reads = sorted(txn.reads.difference(txn.keys))
-        batches = yield from self._router.batch_by_range(reads, bytes, unit_size, REFRESH_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(reads, bytes, key_weight, REFRESH_KEYS_MAX)
         coroutines = [self._refresh_keys(txn, commit_ts, each) for each in batches]
         coroutines += [self._refresh_span(txn, commit_ts, start, end) for start, end in txn.spans]
         for index in range(0, len(coroutines), REFRESH_CONCURRENCY):
@@ -274,7 +275,7 @@ class TxnCoordinator:
         reply = yield from self._send_refresh(txn, keys[0], message)
         if reply is not MOVED:
             return reply
-        batches = yield from self._router.batch_by_range(keys, bytes, unit_size, REFRESH_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(keys, bytes, key_weight, REFRESH_KEYS_MAX)
         replies = yield from Gather(tuple(self._refresh_keys(txn, commit_ts, each) for each in batches))
         return next((each for each in replies if type(each) is not Done), Done())
 

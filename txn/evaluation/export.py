@@ -3,7 +3,16 @@
 from typing import Final
 
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
-from argosy.ranges.base.keys import ESCAPED_ZERO, INTENT_KIND, decode_key, encode_key, version_commit_ts, version_suffix
+from argosy.ranges.base.keys import (
+    ESCAPED_ZERO,
+    HEAVY_KEY_BYTES,
+    INTENT_KIND,
+    decode_key,
+    encode_key,
+    key_weight,
+    version_commit_ts,
+    version_suffix,
+)
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent, intent_commit_ts
 
@@ -34,7 +43,7 @@ class ExportPage:
             if len(versions) >= SCAN_ROWS_MAX or size >= SCAN_BYTES_MAX or keys_scanned >= SCAN_KEYS_VISITED_MAX:
                 self.covered_end = self.resume_key = decode_key(prefix)
                 break
-            keys_scanned += 1
+            keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
             # Versions sort after all other rows, so this holds if the key's first row is a version that is old enough.
             if suffix >= settled_suffix:
                 if is_full_backup and not row[0]:  # The decoding is inlined because every row passes here.

@@ -10,9 +10,11 @@ from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import (
     ESCAPED_ZERO,
+    HEAVY_KEY_BYTES,
     decode_key,
     encode_key,
     encoded_key_end,
+    key_weight,
     version_commit_ts,
     version_suffix,
 )
@@ -139,7 +141,7 @@ def _scan_each(
     run: list[bytes] = []  # the prefixes of the deleted keys since `run_start`
     run_start = last if reverse else first
     for prefix, suffix, row in mvcc.scan_undeleted(encode_key(first), encode_key(last), read_ts, reverse):
-        keys_scanned += 1
+        keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
         if not rows_left or bytes_left <= 0 or keys_scanned > SCAN_KEYS_VISITED_MAX:
             result.resume_key = key if reverse else decode_key(prefix)
             break

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.ranges.base.keys import decode_key, encode_key
+from argosy.ranges.base.keys import decode_key, encode_key, key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.span_cache import UNCHANGED_KEYS_MIN
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -81,4 +81,5 @@ def _scan(
     if stored.is_unchanged:
         note_unchanged(machine.mvcc, first, stored.resume_key or last, read_ts, stored.keys_scanned)
     values = stored.values() if extract else stored.rows
-    return ValueScan(values, None, stored.resume_key, stored.keys_scanned, stored.is_unchanged)
+    weight = key_weight(stored.full_keys[0]) if stored.full_keys else 1
+    return ValueScan(values, None, stored.resume_key, weight * stored.keys_scanned, stored.is_unchanged)

@@ -23,6 +23,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.requests import FollowerReadRequest
 from argosy.node.protocol.state_machine import Answer, GrantReadIndex, Request, StateMachine, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -114,7 +115,7 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
             elif isinstance(query, ScanRequest | CountRequest | ComputeRequest):
                 span = query.clip_to_range(machine)
                 spans[span] = max(read_ts, spans.get(span, 0))
-            elif len(query.keys) > POINT_KEYS_MAX:
+            elif len(query.keys) > count_fitting(query.keys, POINT_KEYS_MAX):
                 span = (min(query.keys), max(query.keys) + b"\x00")
                 spans[span] = max(read_ts, spans.get(span, 0))
             else:

@@ -13,7 +13,7 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_BYTES_MAX
-from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key
+from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key, key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import decode_intent, intent_start_ts
 from argosy.ranges.state.requests import RangeQuery, RangeWide
@@ -350,9 +350,11 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
         """Collect intents by looking at the first row of each key, which is where an intent sorts."""
         intents: list[Intent] = []
         first, last, size = encode_key(max(self.start, machine.start)), encode_key(machine.end), 0
-        for visits, (prefix, suffix, row) in enumerate(machine.mvcc.scan_keys(first, last)):
+        visits = 0
+        for prefix, suffix, row in machine.mvcc.scan_keys(first, last):
             if visits >= INTENT_SCAN_KEYS_MAX or len(intents) >= self.limit or size >= SCAN_BYTES_MAX:
                 return Answer(ScanIntentsResponse(tuple(intents), decode_key(prefix)))
+            visits += key_weight(prefix)
             if suffix[0] == INTENT_KIND and intent_start_ts(row) <= self.max_start_ts:
                 intents.append(decode_intent(decode_key(prefix), row))
                 size += len(row)  # A primary intent can be large, because it lists the whole write set.

@@ -6,8 +6,12 @@ from typing import Any, Final
 
 from argosy.node.base.codec import UINT_MAX
 from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.access import Denied
+from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.sizes import oversized_part, too_old_error
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import backoff_seconds
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, PermissionDenied, Unavailable
@@ -51,6 +55,7 @@ class KvWatch(Watcher):
         self.buffer = ChangeBuffer(self._start, self._end, after or 0, buffer_bytes)
         self.batches: deque[Batch] = deque()  # `fetch` adds to these, and any thread may pop them.
         self._router, self._timeout, self._hub = database.router, database.timeout, hub_of(database)
+        self._database = database
         self._previous, self._progress, self._buffer_bytes = previous, progress, buffer_bytes
         self._requests: dict[bytes, SharedRequest] = {}  # by the start of their span
         self._target = 0  # the highest timestamp for which progress was requested
@@ -63,10 +68,14 @@ class KvWatch(Watcher):
     # -- Interface for the consumer ----------------------------------------------------------------------------------
 
     def open(self) -> Coro[None]:
-        """Start the watch. Raises BadInput if `after` is in the future, or Unavailable.
+        """Start the watch. Raises BadInput if `after` is in the future, ClusterTooOld or Unavailable.
 
         This does not wait if the connection has already seen a timestamp as high as `after`.
         """
+        # A node of an earlier release would refuse the whole poll, with the requests of all other watches.
+        part = oversized_part(KeyAccess(spans=((self._start, self._end),)))
+        if part and not (yield from has_cluster_version(self._database, SIZES_VERSION, recheck_seconds=0.0)):
+            raise too_old_error(part)
         if self.after is None:
             after = yield from self._fresh_timestamp()
             self._start_at(after)

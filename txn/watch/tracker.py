@@ -8,7 +8,7 @@ from typing import Final
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, version_commit_ts
+from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_commit_ts
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import intent_commit_ts
 from argosy.ranges.state.observer import WriteObserver
@@ -156,10 +156,10 @@ class RangeTrackers(WriteObserver):
         mvcc, visited = self.machine.mvcc, 0
         tracker.scan_key = None
         for prefix, suffix, _ in mvcc.scan_keys(encode_key(first), encode_key(tracker.end)):
-            if visited == self._limits.page_keys:
+            if visited >= self._limits.page_keys:
                 tracker.scan_key = decode_key(prefix)
                 break
-            visited += 1
+            visited += key_weight(prefix)
             if suffix[0] == VERSION_KIND:
                 latest_ts = version_commit_ts(suffix)
             else:

@@ -15,7 +15,7 @@ from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 MARKER = b"\xfe"
 NAME_BYTES_MAX = 100
 SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message
-CLEAR_BATCH_KEYS = 2_000  # keys per transaction of `clear(atomic=False)`
+CLEAR_BATCH_KEYS = 1_000  # keys per transaction of `clear(atomic=False)`. The longest keys fit.
 
 
 class _Missing:
@@ -46,9 +46,9 @@ class RowFormat:
     def encode_key(self, key: Key) -> bytes:
         """Return the row key of an item. Raises BadInput."""
         row_key = self.prefix + pack(key)
-        if (size := len(row_key) + row_key.count(0)) > KEY_BYTES_MAX:
+        if len(row_key) > KEY_BYTES_MAX:
             raise BadInput(
-                f"{self._describe(key)} is too long: packed with the name, it counts as {size} bytes (the limit is "
+                f"{self._describe(key)} is too long: packed with the name, it has {len(row_key)} bytes (the limit is "
                 f"{KEY_BYTES_MAX})"
             )
         return row_key

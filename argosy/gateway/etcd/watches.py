@@ -18,7 +18,7 @@ from argosy.txn.etcd.watch import EtcdWatch
 from argosy.txn.protocol.errors import BadInput, PermissionDenied
 
 WATCHES_MAX: Final = 20_000  # on all streams of a gateway
-WATCH_KEY_BYTES_MAX: Final = 4 << 10  # Longer bounds select no other keys, and a watch would keep them in memory.
+WATCH_KEY_BYTES_MAX: Final = 8 << 10  # Longer bounds select no other keys, and a watch would keep them in memory.
 NO_WATCH: Final = -1  # the id in a response that concerns no single watch
 # A watch whose client has not read for this long frees its buffers, and later catches up from the stored history.
 STALL_SECONDS: Final = 2.0

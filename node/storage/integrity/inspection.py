@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from zlib import crc32
 
-from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeySalvage
 from argosy.node.base.errors import RECOVERY_ADVICE, CorruptionError, DiskError
 from argosy.node.base.spans import SpanSet
 from argosy.node.storage.disk.integrity import ID_KEY, read_environment_id
@@ -25,6 +24,7 @@ from argosy.node.storage.state.format import (
     STATE_FORMAT,
     unknown_format_error,
 )
+from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeySalvage
 from argosy.node.storage.state.verify import StateVerifier
 
 PROGRESS_ROWS = 1024

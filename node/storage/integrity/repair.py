@@ -18,7 +18,6 @@ from typing import Any, NamedTuple
 
 import lmdb
 
-from argosy.node.storage.state.long_keys import LongKeyCursor
 from argosy.node.base.errors import DiskError, UpgradeNeeded
 from argosy.node.base.files import sync_directory
 from argosy.node.base.spans import Span, SpanSet
@@ -43,6 +42,7 @@ from argosy.node.storage.state.format import (
     encode_row,
     replica_state_key,
 )
+from argosy.node.storage.state.long_keys import LongKeyCursor
 from argosy.node.storage.state.store import CORRUPT_FILE_PATTERN, StateStore
 
 BYTES_PER_COMMIT = 32 << 20

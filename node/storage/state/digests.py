@@ -18,7 +18,6 @@ from typing import Any, Final, NamedTuple, cast
 from zlib import crc32
 
 from argosy.node.base.spans import shortest_separator
-from argosy.node.storage.state.long_keys import MARKER_BYTES, NODES_START, LongKeyCursor
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
@@ -31,6 +30,7 @@ from argosy.node.storage.state.format import (
     decode_row,
     encode_row,
 )
+from argosy.node.storage.state.long_keys import MARKER_BYTES, NODES_START, LongKeyCursor
 
 # Verifying a segment of this size takes about a millisecond. A single row may be larger.
 SEGMENT_ROWS_MAX: Final = 256

@@ -15,6 +15,7 @@ leave its node instead. Ids therefore end with a checksum, which a cursor checks
 """
 
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, cast
@@ -31,6 +32,7 @@ _FAMILY_BYTES: Final = len(NODES_START) + 6  # All nodes below one root marker s
 _ID_BYTES: Final = 36
 
 
+@lru_cache(256)  # Neighbouring keys share most of their markers.
 def _node_id(marker: bytes) -> bytes:
     digest = NODES_START + sha256(marker).digest()
     family = marker if marker.startswith(NODES_START) else digest

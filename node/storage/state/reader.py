@@ -12,7 +12,6 @@ from zlib import crc32
 
 from mypy_extensions import mypyc_attr
 
-from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.spans import Span, SpanSet
 from argosy.node.protocol.state_machine import row_head
@@ -29,6 +28,7 @@ from argosy.node.storage.state.format import (
     corruption_error,
     decode_row,
 )
+from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
 from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, MemtableStack
 from argosy.node.storage.state.verify import StateVerifier
 
@@ -39,6 +39,7 @@ LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
 HEAD_CACHE_MAX: Final = 65_536
 LONG_KEYS_CACHED_MAX: Final = 1024  # A long key enters a cache only while that has fewer entries.
+ROWS_PER_MARKER: Final = 4  # In a bulk read, each marker of a long key counts as this many rows.
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
@@ -347,7 +348,9 @@ class StateReader(MemtableStack):
                 chunk_keys, chunk_values = zip(*chunk)  # noqa: B905 - all items are pairs, and the check costs time
                 keys += chunk_keys
                 rows += chunk_values
-                size += sum(map(len, chunk_values + chunk_keys if self._has_long_keys else chunk_values))
+                size += sum(map(len, chunk_values))
+                if self._has_long_keys:
+                    limit -= ROWS_PER_MARKER * sum([len(key) // MARKER_BYTES for key in chunk_keys])
                 if len(keys) > limit or size > bytes_max or keys[-1] >= last:
                     reached = min(keys[-1], last)
                     break

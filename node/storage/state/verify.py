@@ -1,12 +1,11 @@
 """Verifies the stored rows of a running node against their checksums and digests, one segment at a time."""
 
 import errno
+from collections.abc import Iterator
 from functools import cached_property
 from itertools import takewhile
-from collections.abc import Iterator
 from pathlib import Path
 
-from argosy.node.storage.state.long_keys import LongKeyCursor
 from argosy.node.storage.disk.integrity import ID_KEY
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeCursor, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
@@ -25,6 +24,7 @@ from argosy.node.storage.state.format import (
     corruption_error,
     decode_row,
 )
+from argosy.node.storage.state.long_keys import LongKeyCursor
 
 
 class StateVerifier:

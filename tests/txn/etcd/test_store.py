@@ -123,7 +123,7 @@ def branch(*operations):
         (branch(m.PutRequest(b"k", b"v", ignore_value=True)), "value is provided"),
         (branch(m.PutRequest(b"k", lease=1, ignore_lease=True)), "lease is provided"),
         (branch(m.PutRequest(b"k", bytes(ETCD_VALUE_BYTES_MAX + 1))), "request is too large"),
-        (branch(m.PutRequest(bytes(201))), "key too long"),
+        (branch(m.PutRequest(bytes(4097))), "key too long"),
         (branch(*[EVERYTHING] * 129), "too many operations"),
         (branch(*[EVERYTHING] * 99, branch(*[EVERYTHING] * 29)), "too many operations"),
         (branch(m.PutRequest(b"k"), branch(m.PutRequest(b"k"))), "duplicate key"),

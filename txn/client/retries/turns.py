@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send
-from argosy.node.base.errors import PermissionDenied
+from argosy.node.base.errors import RequestRejected
 from argosy.ranges.base.keys import SPACE_NAMES, is_valid_key
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.client.commit.committer import coalesce_spans
@@ -139,7 +139,7 @@ class Turns:
             self._joined.append(key)
         try:
             result = yield from router.call(key, message, FIND_QUEUE_SECONDS, rpc_timeout=POLL_TIMEOUT_SECONDS)
-        except PermissionDenied:  # A protected turn needs write access, which the transaction itself may not need.
+        except RequestRejected:  # A turn can need write access or a cluster version that the transaction does not.
             return None
         if type(result.reply) is not TurnResponse:
             return None

@@ -135,10 +135,10 @@ def test_clear_beyond_the_transaction_limit(users, monkeypatch):
 
 
 def test_long_key_is_refused(users):
-    users["k" * 388] = 1
-    assert list(users) == ["k" * 388]
+    users["k" * 4086] = 1
+    assert list(users) == ["k" * 4086]
     with pytest.raises(argosy.BadInput, match="of mapping 'users' is too long"):
-        users["k" * 389] = 1
+        users["k" * 4087] = 1
 
 
 def test_default_codec_keeps_common_types(users):

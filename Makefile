@@ -62,6 +62,7 @@ test-postgres: $(READY)
 # This needs them too. ONLY= names the start of the cases to run, and ROWS= replaces the million.
 stress: $(READY)
 	$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)')
+	$(if $(ONLY),,$(BIN)/python -m tests.stress.large $(if $(ROWS),--rows $(ROWS)))
 
 # The first run downloads the applications into APPS. That is not under build/, which `make compiled` removes.
 APPS ?= $(VENV)/apps

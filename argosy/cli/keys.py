@@ -399,7 +399,7 @@ def _delete_prefix(db: Database, prefix: bytes, allow_batches: bool) -> int:
     with suppress(_TooManyKeys):
         return len(db.run(_delete_span, prefix, prefix, None))
     problem = (
-        f"the prefix matches more than one transaction can delete ({TRANSACTION_KEYS_MAX:,} keys, or "
+        f"the prefix matches more than this command deletes in one transaction ({TRANSACTION_KEYS_MAX:,} keys, or "
         f"{output.format_size(WRITE_SET_KEY_BYTES_MAX)} of keys)"
     )
     if not allow_batches:

@@ -127,7 +127,7 @@ def build_store(
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
             _learn_member_addresses(router.range_cache, catalog)
             return catalog
-        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks)
+        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps, locks, resolver.large)
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services, **locks.services()}
     metrics = MonitoringEndpoint(lambda: store, MetricSources(log_store, router, gc_worker, lease_keeper, busy_seconds))

@@ -86,6 +86,11 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
             tx[name] = value
         return tx.count(key(0), key(30_000))
 
+    def replace_all(tx):
+        for number in range(rows):
+            tx[b"m/%08d" % number] = b"new"
+        return tx.delete_range(prefix="k/")
+
     def watch():
         with db.watch(prefix="k/") as changes:
             db.put(*next(pairs([7])))
@@ -113,6 +118,8 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
     yield scan("db.scan of the head", "fixed", [half], prefix="k/", limit=1)
     heads = list(map(key, range(half, half + 200)))
     yield Case("db.run taking the head", "fixed", lambda: [db.run(take_head) for _ in heads], lambda: heads)
+    yield Case("db.run with a large transaction", "stream", lambda: db.run(replace_all), lambda: rows - half - 200)
+    yield Case("db.count after it", "stream", lambda: (db.count(prefix="k/"), db.count(prefix="m/")), lambda: (0, rows))
     yield Case("db.queue", "fixed", queue, lambda: list(range(500)))
     yield from long_key_cases(db, rows // 20)
 

@@ -14,7 +14,7 @@ from argosy.ranges.base.keys import (
     version_suffix,
 )
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import VERSION_VALUE, MvccStorage, decode_intent, intent_commit_ts
+from argosy.ranges.state.mvcc import BLOCKED, VERSION_VALUE, MvccStorage, decode_intent
 
 Version = tuple[bytes, int, bytes | None]  # The range key, the commit timestamp, and the value or None for a deletion.
 _OLDEST_SUFFIX: Final = int.from_bytes(version_suffix(0), "big")
@@ -52,7 +52,7 @@ class ExportPage:
                     size += len(prefix) + len(row)
                 continue
             key = decode_key(prefix)
-            if suffix[0] == INTENT_KIND and intent_commit_ts(row) <= self._read_ts:
+            if suffix[0] == INTENT_KIND and self._mvcc.visible_ts(row, self._read_ts) == BLOCKED:
                 self.intent = decode_intent(key, row)
             else:
                 self.size = size
@@ -65,6 +65,13 @@ class ExportPage:
 
     def _read_history(self, key: bytes, prefix: bytes, newest_ts: int) -> None:
         """Add the key's visible value, or for an incremental backup as many of its new versions as fit."""
+        value, intent_ts = self._mvcc.committed_intent(prefix, newest_ts)
+        if intent_ts > self._after:
+            if self._after or value is not None:
+                self.versions.append((key, intent_ts, value))
+                self.size += len(prefix) + len(value or b"")
+            if not self._after:
+                return
         for suffix, row in self._mvcc.view.rows(prefix, version_suffix(newest_ts)):
             commit_ts = version_commit_ts(suffix)
             if commit_ts <= self._after:

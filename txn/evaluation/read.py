@@ -40,7 +40,9 @@ def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[byte
         if leader_state.in_flight and leader_state.is_blocked(key, read_ts):
             return machine.wait_for_write(key)
         leader_state.record_read(key, read_ts)
-    return machine.wait_for_intent(result) if isinstance(result, Intent) else Answer(ReadResponse(read_ts, result))
+    if isinstance(result, Intent):
+        return machine.wait_to_read(result, read_ts)
+    return Answer(ReadResponse(read_ts, result))
 
 
 def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> tuple[bytes | None, ...] | Intent:
@@ -161,7 +163,7 @@ def _scan_each(
             rows.append((key, value))
             if versions is not None:
                 is_first = suffix >= read_suffix
-                versions.append(version_commit_ts(suffix) if is_first else mvcc.get_versioned(prefix, read_ts)[1])
+                versions.append(version_commit_ts(suffix) if is_first else mvcc.visible_version(prefix, read_ts))
             rows_left -= 1
             bytes_left -= len(key) + len(value)
         elif is_latest:

@@ -161,7 +161,7 @@ def check_writes(machine: RangeStateMachine, scan: "ValueScan", first: bytes, la
     if blocked is not None:
         return machine.wait_for_write(blocked)
     leader_state.record_span_read(first, last, read_ts)
-    return None if scan.intent is None else machine.wait_for_intent(scan.intent)
+    return None if scan.intent is None else machine.wait_to_read(scan.intent, read_ts)
 
 
 def _advance(progress: _Progress, scan: "ValueScan", covered_end: bytes) -> None:

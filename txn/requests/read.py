@@ -15,7 +15,7 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_BYTES_MAX
 from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key, key_weight
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import decode_intent, intent_start_ts
+from argosy.ranges.state.mvcc import RefreshResult, decode_intent, intent_start_ts
 from argosy.ranges.state.requests import RangeQuery, RangeWide
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -157,7 +157,7 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
             return machine.wait_for_write(blocked)
         leader_state.record_span_read(first, last, read_ts)
         if result.intent is not None:
-            return machine.wait_for_intent(result.intent)
+            return machine.wait_to_read(result.intent, read_ts)
         return Answer(self._response(machine, result, read_ts))
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> ScanResponse | None:
@@ -234,15 +234,21 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
             if blocked is not None:
                 return machine.wait_for_write(blocked)
             leader_state.record_span_read(first, last, read_ts)
-        result = refresh_read_set(
-            machine, self.reads, self.spans, self.start_ts, read_ts, self.txn_id, REFRESH_SPAN_KEYS_MAX
-        )
+        result = self.find_changes(machine)
         request.keys_scanned += result.keys_scanned
+        if result.intent is not None and result.intent.is_large:
+            return machine.wait_to_read(result.intent, read_ts)
         if result.intent is not None:
             return wait_or_die(machine, result.intent, self.priority, self.txn_id, request, now)
         if result.changed_key is not None:
             return Answer(ReadConflict(result.changed_key))
         return Answer(Done() if result.resume_key is None else RefreshResume(result.resume_key))
+
+    def find_changes(self, machine: RangeStateMachine) -> RefreshResult:
+        """Look for a blocking intent or a changed key, in a bounded part of each span."""
+        return refresh_read_set(
+            machine, self.reads, self.spans, self.start_ts, self.commit_ts, self.txn_id, REFRESH_SPAN_KEYS_MAX, True
+        )
 
 
 class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS):

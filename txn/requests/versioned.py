@@ -108,5 +108,5 @@ def with_versions(machine: Any, query: Any, reply: Any) -> Any:
         keys = [key for key, _ in reply.rows]
     else:
         return reply
-    versions = [machine.mvcc.get_versioned(encode_key(key), reply.read_ts)[1] for key in keys]
+    versions = [machine.mvcc.visible_version(encode_key(key), reply.read_ts) for key in keys]
     return VersionedResponse(reply, tuple(versions))

@@ -17,7 +17,7 @@ from argosy.txn.client.retries.loop import backoff_seconds
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, PermissionDenied, Unavailable
 from argosy.txn.watch.buffer import Batch, ChangeBuffer, Reply
 from argosy.txn.watch.hub import SharedRequest, Watcher, hub_of
-from argosy.txn.watch.limits import BUFFER_BYTES_MAX
+from argosy.txn.watch.limits import BATCH_BYTES_MAX, BUFFER_BYTES_MAX
 from argosy.txn.watch.messages import ChangesRequest
 
 # A change in one range makes the watch read all others. Over many ranges, rounds of reads are therefore spaced out.
@@ -241,6 +241,12 @@ class KvWatch(Watcher):
         if self._marks and min(self._marks) <= buffer.resolved:
             buffer.mark_progress(max([each for each in self._marks if each <= buffer.resolved]))
             self._marks = [each for each in self._marks if each > buffer.resolved]
+        if buffer.oversized_ts:
+            message = (
+                f"a transaction changed more of the watched keys at timestamp {buffer.oversized_ts} than one batch can "
+                f"hold ({BATCH_BYTES_MAX >> 20} MiB); read the current data and continue from there"
+            )
+            self._error = HistoryCollected(buffer.oversized_ts, message)
         has_failed = self._safe_point > 0 or self._error is not None
         if has_failed:
             self._stop()

@@ -31,6 +31,9 @@ def resolve_timestamp(trackers: RangeTrackers, tracker: Tracker, request: Change
     resolved = min(read_ts, request.ceiling) if request.ceiling else read_ts
     if tracker.intents:
         resolved = min(resolved, min(tracker.intents.values()) - 1)
+    for txn_id, each in tracker.large.items():
+        lowest_ts = (trackers.machine.mvcc.commit_bounds or {}).get(txn_id, (0, False))[0]
+        resolved = min(resolved, max(lowest_ts, each.sample.commit_ts) - 1)
     for key in [start] if tracker.is_single_key else list(leader_state.in_flight):
         in_flight = leader_state.in_flight.get(key) if start <= key < end else None
         if in_flight is not None and in_flight[0] <= resolved:

@@ -50,6 +50,7 @@ from argosy.txn.requests.conditional import Add, ConditionalCommand, Conditional
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.requests.large import CommitLargeTxn, LargeRefresh
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import ScanHeads
@@ -89,6 +90,8 @@ class MvccModel:
         self._commits: list[RequestResponse] = []
         self._versioned_reads: list[tuple[bytes, int, int]] = []  # (key, read_ts, version)
         self._refusals: list[RequestResponse] = []
+        self._large_refreshes: list[LargeRefresh] = []  # those that found no change
+        self.large_commit_count = 0
 
     def attach(self, store: Any) -> None:
         """Intercept the replies of a newly started `ObservedStore`."""
@@ -137,6 +140,8 @@ class MvccModel:
         self._intents[key] = intent
         if intent.write_keys:
             self._write_sets[intent.txn_id] = intent.write_keys
+        elif intent.is_large:
+            self._write_sets[intent.txn_id] = (*self._write_sets.get(intent.txn_id, ()), key)
         if (key, intent.txn_id) in self._rollbacks:
             raise Violation(f"transaction {intent.txn_id.hex()} wrote an intent on {key!r} despite its rollback record")
         if max(self.safe_point, self._min_start_ts.get(group_id, 0)) >= intent.start_ts:
@@ -149,7 +154,9 @@ class MvccModel:
 
     def _on_done(self, request: Request, _: Any) -> None:
         message = request.message
-        if type(message) is RaiseMinStartTs:
+        if type(message) is LargeRefresh:
+            self._large_refreshes.append(message)
+        elif type(message) is RaiseMinStartTs:
             self._pending_min_start_ts[request.group_id] = max(
                 message.timestamp, self._min_start_ts.get(request.group_id, 0)
             )
@@ -200,6 +207,7 @@ class MvccModel:
 
     def _on_txn_status(self, request: Request, response: Any) -> None:
         message: Any = request.message
+        self.large_commit_count += type(message) is CommitLargeTxn and bool(response.commit_ts)
         if response.commit_ts is not None:
             self._record_outcome(message.txn_id, response.commit_ts)
 
@@ -215,7 +223,8 @@ class MvccModel:
 
     def _on_aborted(self, request: Request, _: Any) -> None:
         message: Any = request.message
-        self._record_outcome(message.txn_id, 0)
+        if type(message) is not LargeRefresh:  # An attempt at an earlier timestamp may still commit (rule B5).
+            self._record_outcome(message.txn_id, 0)
 
     def _record_outcome(self, txn_id: bytes, commit_ts: int) -> None:
         first = self._outcomes.setdefault(txn_id, commit_ts)
@@ -269,6 +278,9 @@ class MvccModel:
         for message, response in self._commits:
             if isinstance(message, OnePhaseCommit | CommitRequest) and response.commit_ts > message.start_ts:
                 history.check_read_set_unchanged(message, response.commit_ts)
+        for refresh in self._large_refreshes:
+            if self._outcomes.get(refresh.txn_id) == refresh.commit_ts:
+                history.check_read_set_unchanged(refresh, refresh.commit_ts)
 
     def _check_versions(self, history: "_VersionHistory") -> None:
         """Check the versions that reads returned, and what each conditional put and add must have found."""
@@ -400,7 +412,7 @@ class _VersionHistory:
         row = self._versions[key][timestamps[position - 1]] if position else b"\x01"
         return None if row[0] else row[VERSION_VALUE]
 
-    def check_read_set_unchanged(self, message: OnePhaseCommit | CommitRequest, commit_ts: int) -> None:
+    def check_read_set_unchanged(self, message: OnePhaseCommit | CommitRequest | LargeRefresh, commit_ts: int) -> None:
         """Check that no other transaction wrote a key of the read set in (start_ts, commit_ts]."""
         for key in self._read_set(message):
             timestamps = self._timestamps.get(key, [])
@@ -413,7 +425,7 @@ class _VersionHistory:
                         f"committed at {commit_ts}, but another transaction wrote that key at {version_ts}"
                     )
 
-    def _read_set(self, message: OnePhaseCommit | CommitRequest) -> Iterator[bytes]:
+    def _read_set(self, message: OnePhaseCommit | CommitRequest | LargeRefresh) -> Iterator[bytes]:
         yield from message.reads
         for first, last in message.spans:
             yield from self.keys_in_span(first, last)

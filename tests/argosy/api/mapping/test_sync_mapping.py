@@ -16,6 +16,7 @@ import pytest
 import argosy
 from argosy.api.mapping import rows, sync
 from argosy.node.base import codec, interrupts
+from tests.txn.support.write_limit import limit_writes
 
 
 @pytest.fixture(scope="module")
@@ -117,17 +118,17 @@ def test_concurrent_calls_are_atomic(users):
 def test_failed_update_writes_nothing(mapping, monkeypatch):
     with pytest.raises(argosy.BadInput, match="key 'b'"):
         mapping.update(a=1, b=object())
-    monkeypatch.setattr(rows, "TRANSACTION_KEYS_MAX", 5)
+    monkeypatch.setattr(rows, "LARGE_TRANSACTION_KEYS_MAX", 5)
     with pytest.raises(argosy.BadInput, match="update too large"):
         mapping.update((number, 0) for number in range(10**12))
     assert not mapping
 
 
-def test_clear_beyond_the_transaction_limit(users, monkeypatch):
+def test_clear_beyond_the_transaction_limit(db, users, monkeypatch):
     users.update(dict.fromkeys(range(9)))
-    monkeypatch.setattr(rows, "TRANSACTION_KEYS_MAX", 5)
+    limit_writes(monkeypatch, db._core, 5)
     monkeypatch.setattr(sync, "CLEAR_BATCH_KEYS", 3)
-    with pytest.raises(argosy.BadInput, match="atomic=False"):
+    with pytest.raises(argosy.BadInput, match="too large"):
         users.clear()
     assert len(users) == 9
     users.clear(atomic=False)

@@ -483,7 +483,8 @@ SQL_PROBES = (
     CoverageProbe(
         "sql: session resumes another's backfill", "argosy.sql.statements.index:_can_resume", _result_is_true
     ),
-    CoverageProbe("sql: index dropped", "argosy.sql.statements.index:_drop_index"),
+    CoverageProbe("sql: failed backfill removed", "argosy.sql.statements.index:_drop_index"),
+    CoverageProbe("sql: index dropped", "argosy.sql.statements.schema.removal:drop_index"),
     CoverageProbe("sql: dropped data purged", "argosy.sql.statements.table:purge_dropped"),
 )
 

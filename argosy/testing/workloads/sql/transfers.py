@@ -182,6 +182,8 @@ TRANSIENT_INDEXES = (  # created and dropped during the run
     ("UNIQUE INDEX", "log_pair", "log (source, id)"),
     ("INDEX", "archive_target", "archive (target)"),
 )
+# Only the first and the last account collide, so the build fails after its first batch, and must remove the index.
+FAILING_INDEX = f"CREATE UNIQUE INDEX accounts_clash ON accounts ((id % {ACCOUNTS - 1}))"
 UPDATE_STATEMENTS: tuple[tuple[str, tuple[int, ...]], ...] = (  # each with the bounds of its parameters
     ("UPDATE log SET looked = looked + 1 WHERE source = ?", (ACCOUNTS,)),
     ("UPDATE log SET amount = amount + 0, target = target WHERE target = ? AND amount > ?", (ACCOUNTS, AMOUNT_MAX)),
@@ -412,18 +414,22 @@ class SqlWorkload(Workload):
     def _create_or_drop_index(self, session: Session) -> Coro[None]:
         kind, name, target = self.rng.choice(TRANSIENT_INDEXES)
         conditional = self.rng.random() < 0.5
-        if self.rng.random() < 0.6:
+        roll = self.rng.random()
+        must_fail = roll < 0.2
+        if roll < 0.6:
             sql = f"CREATE {kind} {'IF NOT EXISTS ' if conditional else ''}{name} ON {target}"
+            sql = FAILING_INDEX if must_fail else sql
             coroutine: Coro[Any] = _with_backfill_batch_size(session.execute(sql), self.rng.choice(BACKFILL_BATCH_ROWS))
         else:
             coroutine = session.execute(f"DROP INDEX {'IF EXISTS ' if conditional else ''}{name}")
         previous_progress, session.progress = session.progress, self._on_backfill_progress
         try:
             yield from coroutine
+            self._require(self.clock(), not must_fail, "a unique index was built on duplicate values")
         except BackfillInterrupted:
             return
         except SqlError as error:
-            if error.state not in EXPECTED_DDL_SQLSTATES:
+            if error.state not in EXPECTED_DDL_SQLSTATES and not (must_fail and error.state == "23505"):
                 raise
         finally:
             session.progress = previous_progress

@@ -16,6 +16,7 @@ from argosy.node.protocol.tags import Tag
 FIRST_VERSION: Final = 1
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
+FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
 
 
 class VersionRange(NamedTuple):
@@ -33,7 +34,7 @@ class VersionRange(NamedTuple):
 
 
 # Each range must include the highest version of the previous release.
-WIRE_VERSIONS: Final = VersionRange(1, 1)
+WIRE_VERSIONS: Final = VersionRange(1, 2)
 CLUSTER_VERSIONS: Final = VersionRange(1, 6)
 
 

@@ -5,16 +5,19 @@ from argosy.node.base.errors import ClusterTooOld
 from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import FINALIZE_ADVICE
-from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX, SIZES_VERSION
+from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX, LEGACY_VALUE_BYTES_MAX, SIZES_VERSION
 from argosy.ranges.base.keys import is_legacy_key
 
 LONG_KEY = f"a key of more than {LEGACY_KEY_BYTES_MAX} bytes (a zero byte counts twice)"
+LARGE_VALUE = f"a value of more than {LEGACY_VALUE_BYTES_MAX} bytes"
 
 
 def oversized_part(access: KeyAccess | None) -> str:
     """Return a description of what exceeds the earlier limits in a request, or an empty string."""
     if access is None:
         return ""
+    if any(value is not None and len(value) > LEGACY_VALUE_BYTES_MAX for _, value in access.writes):
+        return LARGE_VALUE
     bounds = [bound.removesuffix(b"\x00") for span in (*access.spans, *access.write_spans) for bound in span]
     return "" if all(map(is_legacy_key, (*access.reads, *bounds, *[key for key, _ in access.writes]))) else LONG_KEY
 

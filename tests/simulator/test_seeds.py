@@ -23,6 +23,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "locks": 2,
     "long-keys": 4,
     "queues": 1,
+    "blobs": 1,
     "bulk": 1,
     "sql": 1,
     "sql-keys": 1,

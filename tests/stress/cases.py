@@ -11,7 +11,7 @@ from pathlib import Path
 from psycopg import Connection
 
 from argosy import Database
-from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 
 HEADER = re.compile(r"^-- (fixed|stream|holds): (.*)\n", re.MULTILINE)
 LITERALS = ", ".join(f"({number}, 'literal {number}')" for number in range(1, 10_001))
@@ -101,6 +101,12 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
         db.run(lambda tx: [jobs.put(b"%d" % number, tx=tx) for number in range(500)])
         return sorted(int(db.run(jobs.pop).value) for _ in range(500))
 
+    def largest_values():
+        keys = [b"large/%d" % number for number in range(8)]
+        for number, name in enumerate(keys):
+            db.put(name, bytes([number]) * VALUE_BYTES_MAX)
+        return [(name, value.count(value[:1]), value[0]) for name, value in db.scan(prefix="large/")]
+
     everything, few, half = range(rows), range(0, 100_000, 50), rows // 2
     yield Case("db.batch", "stream", lambda: db.batch(pairs(everything)), lambda: rows)
     yield Case("db.get", "fixed", lambda: [(key(n), db.get(key(n))) for n in few], lambda: list(pairs(few)), True)
@@ -120,6 +126,8 @@ def key_value_cases(db: Database, rows: int) -> Iterator[Case]:
     yield Case("db.run taking the head", "fixed", lambda: [db.run(take_head) for _ in heads], lambda: heads)
     yield Case("db.run with a large transaction", "stream", lambda: db.run(replace_all), lambda: rows - half - 200)
     yield Case("db.count after it", "stream", lambda: (db.count(prefix="k/"), db.count(prefix="m/")), lambda: (0, rows))
+    large = [(b"large/%d" % number, VALUE_BYTES_MAX, number) for number in range(8)]
+    yield Case("db.put of the largest values", "fixed", largest_values, lambda: large)
     yield Case("db.queue", "fixed", queue, lambda: list(range(500)))
     yield from long_key_cases(db, rows // 20)
 

@@ -5,6 +5,7 @@ has their base class, and `WORKLOADS` maps their names to them:
 
     backups     backups.py          full and incremental backups under writes and GC; each restores the exact data
     bank        bank.py             transfers between accounts; every snapshot, even a past one, has the same total
+    blobs       registers.py        `registers` with values up to the size limit; linearizable
     bulk        bulk.py             `watches` with large bulk loads; none lands below a read or under an intent
     counters    counters.py         increments in retried transactions; none is lost or applied twice
     crowd       contention.py       concurrent operations of every kind on a few keys; checked by the MVCC model
@@ -42,7 +43,7 @@ from argosy.testing.workloads.follower_reads import FollowerReadWorkload, LongKe
 from argosy.testing.workloads.list_append import ListAppendWorkload
 from argosy.testing.workloads.recipes.locks import LockWorkload
 from argosy.testing.workloads.recipes.queues import QueueWorkload
-from argosy.testing.workloads.registers import RegisterWorkload
+from argosy.testing.workloads.registers import BlobWorkload, RegisterWorkload
 from argosy.testing.workloads.sets import SetWorkload
 from argosy.testing.workloads.ttl_leases import TtlLeaseWorkload
 from argosy.testing.workloads.versions import VersionWorkload
@@ -117,4 +118,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-locks": _create_sql_locks_workload,
     "sql-rows": _create_sql_rows_workload,
     "long-keys": LongKeyWorkload,
+    "blobs": BlobWorkload,
 }

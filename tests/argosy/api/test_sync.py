@@ -71,7 +71,7 @@ def test_key_of_another_type_is_rejected(db, key):
 
 @pytest.mark.parametrize(
     ("key", "value"),
-    [(b"k" * 4097, b""), (b"\0" * 4097, b""), (b"k", b"v" * ((1 << 20) + 1))],
+    [(b"k" * 4097, b""), (b"\0" * 4097, b""), (b"k", b"v" * ((16 << 20) + 1))],
     ids=["long key", "long key of zero bytes", "large value"],
 )
 def test_oversized_key_or_value_reports_the_limit(db, key, value):

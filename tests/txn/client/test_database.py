@@ -256,8 +256,8 @@ def test_invalid_key_raises_bad_input(key):
 
 def test_invalid_value_is_rejected():
     _, database = scripted_database()
-    with pytest.raises(BadInput, match="1048576"):
-        database.put(b"k", b"x" * ((1 << 20) + 1))
+    with pytest.raises(BadInput, match="16777216"):
+        database.put(b"k", b"x" * ((16 << 20) + 1))
     with pytest.raises(TypeError):
         database.put(b"k", 7)
 

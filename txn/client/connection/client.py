@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from argosy.node.base.codec import encode
-from argosy.node.base.config import DIAL_SLOW_SECONDS, PD_GROUP_ID
+from argosy.node.base.config import DIAL_SLOW_SECONDS, LARGE_MESSAGE_BYTES, PD_GROUP_ID
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
 from argosy.node.base.errors import Malformed
 from argosy.node.base.pauses import PauseMeter
@@ -228,7 +228,8 @@ class Client:
 
     def _monitor(self, conn_id: int) -> None:
         """Keep monitoring a connection while replies are outstanding, because some requests take seconds."""
-        if self._windows.has_in_flight(self._node_by_connection.get(conn_id, -1)):
+        node = self._node_by_connection.get(conn_id)
+        if node is not None and self._windows.has_in_flight(node):
             self._detector.watch(conn_id, self.coroutines.now)
 
     def _on_transfer(self, event: PartialFrame | SendBacklog) -> None:
@@ -372,7 +373,8 @@ class Client:
 
     def _send_request(self, node: int, row: RequestRow) -> None:
         if len(row[3]) >= LARGE_TRANSFER_BYTES:
-            self.coroutines.record_transfer(node, len(row[3]))
+            # A large write also takes time to reach the followers.
+            self.coroutines.record_transfer(node, len(row[3]) * (1 if len(row[3]) < LARGE_MESSAGE_BYTES else 2))
         if self._via_relay and node != LOCAL_NODE:
             if node != self._relay_node:
                 row = wrap_for_proxy(node, row, (LOCAL_NODE,))[1]

@@ -156,7 +156,7 @@ def unstorable_values():
         deep = [deep]
     for _ in range(50):
         wide = [wide] * 1000
-    return [object(), cycle, deep, wide, re.compile("a"), 2**40_000, "x" * (1 << 20), datetime(2020, 1, 2), "\ud800"]
+    return [object(), cycle, deep, wide, re.compile("a"), 2**40_000, "x" * (16 << 20), datetime(2020, 1, 2), "\ud800"]
 
 
 @pytest.mark.parametrize("name", ["cbor", "json"])

@@ -10,6 +10,7 @@ from argosy.node.base.config import (
     DEFERRED_QUERIES_MAX,
     FLUSH_RETRY_SECONDS,
     INBOX_REQUESTS_MAX,
+    LEGACY_ENTRY_BYTES_MAX,
     REQUEST_TIMEOUT_SECONDS,
 )
 from argosy.node.base.coroutine import Coro
@@ -163,6 +164,8 @@ class Dispatcher(DispatchQueues):
         is_gated = message.since != FIRST_VERSION or versions.version < versions.sizes_version
         if is_gated and (refusal := versions.refusal(message)) is not None:
             self._store.reply(request, refusal)
+        elif is_gated and versions.version < versions.sizes_version and len(request.body) > LEGACY_ENTRY_BYTES_MAX:
+            self._store.reply(request, Busy())
         elif kind == "service":
             self._run_service(request)
         elif self.disk.active and kind == "command" and self.disk.intercept(request):

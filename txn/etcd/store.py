@@ -4,7 +4,6 @@ from functools import partial
 from typing import Final, cast
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.pauses import pause_writers
@@ -40,7 +39,7 @@ from argosy.txn.etcd.view import View
 from argosy.txn.evaluation.etcd import Condition
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import Committed, ConditionFailed, OnePhaseRejected
-from argosy.txn.requests.etcd import CONDITIONS_MAX, EtcdWrite
+from argosy.txn.requests.etcd import COMPARED_BYTES_MAX, CONDITIONS_MAX, EtcdWrite
 
 # A write whose timestamp is overtaken this often runs as a transaction, which cannot starve (rule G1).
 COMMAND_TRIES: Final = 3
@@ -224,7 +223,7 @@ def _single_write(request: TxnRequest) -> PutRequest | DeleteRangeRequest | None
         fits = (
             fits and isinstance(read, RangeRequest) and (read.key, read.range_end, read.revision) == (write.key, b"", 0)
         )
-    return write if fits and sum([len(each.value) for each in request.compare]) <= VALUE_BYTES_MAX else None
+    return write if fits and sum([len(each.value) for each in request.compare]) <= COMPARED_BYTES_MAX else None
 
 
 def _compact(revision: int, transaction: KvTransaction) -> Coro[KvTransaction]:

@@ -5,18 +5,19 @@ import pytest
 import argosy
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import VersionRange
-from argosy.ranges.base.keys import USER_SPACE, count_fitting, encode_key, key_weight
+from argosy.ranges.base.keys import ETCD_SPACE, USER_SPACE, count_fitting, encode_key, key_weight
 from argosy.ranges.base.sizes import check_refusal
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation
+from argosy.txn.requests.etcd import EtcdWrite
 from argosy.txn.requests.put import Put
 from argosy.txn.watch.client import KvWatch
 
 LONG = bytes(200) + b"z"
 
 
-def test_nodes_refuse_to_store_long_keys_below_version_6(monkeypatch):
+def test_nodes_refuse_to_store_long_keys_and_large_values_below_version_6(monkeypatch):
     earlier = VersionRange(1, 5)
     monkeypatch.setattr(simulation, "CLUSTER_VERSIONS", earlier)
     monkeypatch.setattr(wiring, "CLUSTER_VERSIONS", earlier)
@@ -25,8 +26,8 @@ def test_nodes_refuse_to_store_long_keys_below_version_6(monkeypatch):
     run.bootstrap()
     db = run.admin_client.database
 
-    def write(keys, transaction):
-        transaction.write_many(dict.fromkeys(keys, b"value"))
+    def write(keys, transaction, value=b"value"):
+        transaction.write_many(dict.fromkeys(keys, value))
         yield from ()
 
     def attempts():
@@ -40,6 +41,15 @@ def test_nodes_refuse_to_store_long_keys_below_version_6(monkeypatch):
             KvWatch(db, LONG, None, None).open(),
         ):
             with pytest.raises(argosy.ClusterTooOld, match=r"more than 400 bytes.*argosy upgrade finalize"):
+                yield from refused
+        large = bytes((1 << 20) + 1)
+        for refused in (
+            db.put(b"a", large),
+            db.run(lambda transaction: write([b"a"], transaction, large)),
+            db.run(lambda transaction: write([b"a", b"z"], transaction, large)),
+            db.router.call(ETCD_SPACE, EtcdWrite(bytes(16), 1, ETCD_SPACE + b"k", large[32:], ()), 10.0),
+        ):
+            with pytest.raises(argosy.ClusterTooOld, match="needs cluster version 6"):
                 yield from refused
         yield from db.put(b"k" * 400, b"value")
         return (yield from db.get(LONG)), (yield from db.scan())

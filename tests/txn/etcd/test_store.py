@@ -142,7 +142,7 @@ def test_only_invalid_transactions_are_refused(request_, text):
 def test_size_limits(run, store, monkeypatch):
     monkeypatch.setattr(selection, "RESPONSE_BYTES_MAX", 5 << 20)
     for key in b"defghi":
-        run(store.put(m.PutRequest(bytes([key]), bytes(ETCD_VALUE_BYTES_MAX))))
+        run(store.put(m.PutRequest(bytes([key]), bytes((1 << 20) - 32))))
     with pytest.raises(errors.ResponseTooLarge):
         run(store.delete_range(m.DeleteRangeRequest(b"a", b"z", prev_kv=True)))
     assert len(run(store.range(m.RangeRequest(b"a", b"z", keys_only=True))).kvs) == 6

@@ -82,8 +82,9 @@ class Connection:
         self.outbox_bytes += len(frame)
 
     def is_full(self) -> bool:
-        """Return whether the unsent bytes exceed OUTBOX_BYTES_MAX."""
-        return self.outbox_bytes + len(self.backlog) > OUTBOX_BYTES_MAX
+        """Return whether the unsent bytes exceed OUTBOX_BYTES_MAX. Large messages to a node have their own limit."""
+        large = 0 if self.large is None or self.node else self.large.size
+        return self.outbox_bytes + len(self.backlog) + large > OUTBOX_BYTES_MAX
 
     def unsent_bytes(self) -> int:
         """Return the memory that unsent bytes occupy. A partly sent buffer counts in full, because it is kept whole."""

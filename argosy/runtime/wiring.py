@@ -24,7 +24,7 @@ from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
-from argosy.ranges.base.sizes import oversized_for_storage
+from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
@@ -152,7 +152,7 @@ def _store_hooks(
     )
     hooks.create_authority = lambda: _start_authority(store(), router)
     hooks.versions = versions
-    versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_for_storage
+    versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
     return hooks
 
 

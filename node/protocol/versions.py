@@ -127,13 +127,20 @@ class VersionGate:
         self.version, self.promised = version, promised
         return True
 
+    def refusal_to_send(self, message: Dispatchable) -> Unsupported | None:
+        """Return the reply to an oversized request if its target may run an earlier release, and otherwise None."""
+        if self.promised >= self.sizes_version or not (part := self.oversized_part(message)):
+            return None
+        return Unsupported(f"{part} needs cluster version {self.sizes_version}; {FINALIZE_ADVICE}")
+
     def refusal(self, message: Dispatchable) -> Unsupported | Refused | Busy | None:
         """Return the reply to a request that the cluster version does not allow, or None.
 
         The sender is told to retry if the cluster may have reached the version without this node knowing it yet.
         """
         needed, subject = message.since, ""
-        if needed <= self.version < self.sizes_version and (subject := self.oversized_part(message)):
+        is_stored = message.kind not in ("query", "nearby")  # A query reaches no log, and just finds nothing.
+        if needed <= self.version < self.sizes_version and is_stored and (subject := self.oversized_part(message)):
             needed = self.sizes_version
         if needed <= self.version:
             return None

@@ -455,6 +455,8 @@ class Store(StoreContext):
                     self.now,
                 )
             )
+        elif (refusal := self.hooks.versions.refusal_to_send(instruction.message)) is not None:
+            self._resumptions.append((self.coroutines.on_reply, request_id, refusal))
         else:
             body = encode(instruction.message)
             self.coroutines.record_transfer(node, len(body))

@@ -1,10 +1,11 @@
-"""The size limits below cluster version 6, which nodes of earlier releases enforce and rely on."""
+"""The size limits below cluster version 6, which nodes of earlier releases enforce and rely on.
+
+Such a node closes the connection on a request beyond them, so neither a client nor a node may send it one.
+"""
 
 from argosy.node.base.codec import Dispatchable
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.base.permissions import KeyAccess
-from argosy.node.protocol.messages import Refused
-from argosy.node.protocol.versions import FINALIZE_ADVICE
+from argosy.node.protocol.versions import FINALIZE_ADVICE, Unsupported
 from argosy.ranges.base.config import LEGACY_KEY_BYTES_MAX, LEGACY_VALUE_BYTES_MAX, SIZES_VERSION
 from argosy.ranges.base.keys import is_legacy_key
 
@@ -22,18 +23,11 @@ def oversized_part(access: KeyAccess | None) -> str:
     return "" if all(map(is_legacy_key, (*access.reads, *bounds, *[key for key, _ in access.writes]))) else LONG_KEY
 
 
-def oversized_for_storage(message: Dispatchable) -> str:
-    """Return the `oversized_part` of a request, unless it is a query. A query reaches no log, and finds nothing."""
-    return "" if message.kind in ("query", "nearby") else oversized_part(message.key_access())
+def oversized_in_request(message: Dispatchable) -> str:
+    """Return the `oversized_part` of a request."""
+    return oversized_part(message.key_access())
 
 
-def too_old_error(part: str) -> ClusterTooOld:
-    """Return the error for a request with an oversized part."""
-    return ClusterTooOld(f"{part} needs cluster version {SIZES_VERSION}; {FINALIZE_ADVICE}")
-
-
-def check_refusal(reply: Refused, access: KeyAccess | None) -> Refused:
-    """Return a refusal, or raise ClusterTooOld if an earlier release has called an oversized request invalid."""
-    if reply.reason.startswith("invalid ") and (part := oversized_part(access)):
-        raise too_old_error(part)
-    return reply
+def too_old(part: str) -> Unsupported:
+    """Return the refusal of a request with an oversized part."""
+    return Unsupported(f"{part} needs cluster version {SIZES_VERSION}; {FINALIZE_ADVICE}")

@@ -16,12 +16,11 @@ from typing import Any, TypeVar
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
 from argosy.node.protocol.access import Denied
-from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader, Refused
+from argosy.node.protocol.messages import Busy, GroupNotFound, NotLeader
 from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
-from argosy.ranges.base.sizes import check_refusal
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
@@ -206,7 +205,7 @@ class Router:
                 result.ambiguous -= 1
                 if type(reply) not in ROUTING_ERRORS:
                     self._record_success(descriptor.group_id, node)
-                    result.reply = check_refusal(reply, message.key_access()) if type(reply) is Refused else reply
+                    result.reply = reply
                     return result
             if (yield from self._handle_routing_error(result, retry, key, descriptor, node, reply)):
                 yield self._backoff.sleep(retry, deadline, _leaderless_group(descriptor.group_id, reply))

@@ -174,6 +174,10 @@ class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_
         ]
         require(are_non_negative(*timestamps), "a read index request has a negative timestamp")
 
+    def key_access(self) -> KeyAccess:
+        """Return the keys and spans, whose size the cluster version limits."""
+        return KeyAccess([key for key, _ in self.keys], [(start, end) for start, end, _ in self.spans])
+
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys and spans are in [start, end)."""
         return all(start <= key < end for key, _ in self.keys) and all(

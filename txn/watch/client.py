@@ -10,7 +10,7 @@ from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.access import Denied
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
-from argosy.ranges.base.sizes import oversized_part, too_old_error
+from argosy.ranges.base.sizes import oversized_part, too_old
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import backoff_seconds
@@ -72,10 +72,10 @@ class KvWatch(Watcher):
 
         This does not wait if the connection has already seen a timestamp as high as `after`.
         """
-        # A node of an earlier release would refuse the whole poll, with the requests of all other watches.
+        # A node of an earlier release would close the connection, on which all other watches wait.
         part = oversized_part(KeyAccess(spans=((self._start, self._end),)))
         if part and not (yield from has_cluster_version(self._database, SIZES_VERSION, recheck_seconds=0.0)):
-            raise too_old_error(part)
+            raise too_old(part).error()
         if self.after is None:
             after = yield from self._fresh_timestamp()
             self._start_at(after)

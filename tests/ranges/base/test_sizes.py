@@ -3,26 +3,31 @@
 import pytest
 
 import argosy
-from argosy.node.protocol.messages import Refused
+from argosy.node.base.codec import decode, encode
+from argosy.node.base.coroutine import Send
+from argosy.node.protocol.events import Connected, Hello, PeerRole
 from argosy.node.protocol.versions import VersionRange
+from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.keys import ETCD_SPACE, USER_SPACE, count_fitting, encode_key, key_weight
-from argosy.ranges.base.sizes import check_refusal
+from argosy.ranges.base.sizes import LONG_KEY, too_old
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation
 from argosy.txn.requests.etcd import EtcdWrite
 from argosy.txn.requests.put import Put
+from argosy.txn.requests.read import ReadRequest
 from argosy.txn.watch.client import KvWatch
+from tests.txn.client.connection.test_client import ClientHarness
 
 LONG = bytes(200) + b"z"
+EARLIER = VersionRange(1, 5)
 
 
 def test_nodes_refuse_to_store_long_keys_and_large_values_below_version_6(monkeypatch):
-    earlier = VersionRange(1, 5)
-    monkeypatch.setattr(simulation, "CLUSTER_VERSIONS", earlier)
-    monkeypatch.setattr(wiring, "CLUSTER_VERSIONS", earlier)
+    monkeypatch.setattr(simulation, "CLUSTER_VERSIONS", EARLIER)
+    monkeypatch.setattr(wiring, "CLUSTER_VERSIONS", EARLIER)
     run = simulation.Simulation(1, nodes=1, faults=())
-    run.cluster.nodes[0].supported_versions = earlier
+    run.cluster.nodes[0].supported_versions = EARLIER
     run.bootstrap()
     db = run.admin_client.database
 
@@ -57,12 +62,31 @@ def test_nodes_refuse_to_store_long_keys_and_large_values_below_version_6(monkey
     assert run._run_until_done("the attempts", 30.0, attempts()) == (None, [(b"k" * 400, b"value")])
 
 
-def test_the_refusal_of_an_earlier_release_names_the_upgrade():
-    invalid, put = Refused("invalid Put message"), Put(bytes(16), 1, USER_SPACE + LONG, b"")
-    check_refusal(invalid, put.replace(key=USER_SPACE + LONG[:-1]).key_access())
-    check_refusal(Refused("too many locks"), put.key_access())
-    with pytest.raises(argosy.ClusterTooOld, match="argosy upgrade finalize"):
-        check_refusal(invalid, put.key_access())
+def test_a_client_sends_no_oversized_request_to_a_node_of_an_earlier_release():
+    harness = ClientHarness()
+    harness.step(Connected(11, Hello(PeerRole.NODE, b"", 1, 1, "one", ()), wire_version=1))
+    harness.connect(2, 12)
+    long, fitting = (Put(bytes(16), 1, USER_SPACE + key, b"") for key in (LONG, LONG[:-1]))
+    for node, message in ((1, long), (1, fitting), (2, long)):
+        harness.send(node, message=message)
+    sent = [(conn_id, decode(row[3])) for conn_id, _, rows in harness.step().sends for row in rows]
+    assert sorted(sent, key=lambda each: each[0]) == [(11, fitting), (12, long)]
+    assert harness.outcomes == [(too_old(LONG_KEY),)]
+
+
+def test_a_node_sends_no_oversized_request_while_a_peer_may_run_an_earlier_release(monkeypatch):
+    monkeypatch.setattr(simulation, "CLUSTER_VERSIONS", EARLIER)
+    monkeypatch.setattr(wiring, "CLUSTER_VERSIONS", EARLIER)
+    run = simulation.Simulation(1, nodes=3, faults=())
+    for node in run.cluster.nodes:
+        node.supported_versions = EARLIER
+    run.bootstrap()
+    run.world.run(3.0)
+
+    def proxied_read():
+        return (yield Send(1, 0, 0, ProxyRequest(2, 1, 1, encode(ReadRequest((USER_SPACE + LONG,), 0))), 5.0))
+
+    assert run._run_until_done("the read", 30.0, proxied_read()) == too_old(LONG_KEY)
 
 
 def test_only_keys_beyond_the_earlier_limit_weigh_more():

@@ -13,13 +13,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send, Sleep
-from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, Refused
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.base.sizes import check_refusal
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -344,8 +342,6 @@ class TxnCommitter:
                     self._avoided_until.pop(node, None)  # The coordinator was slow, but it finished.
                     return commit_ts
                 last_reply = reply
-            if type(last_reply) is Refused:
-                check_refusal(last_reply, KeyAccess(commit_set.reads, commit_set.spans, commit_set.writes))
             if descriptor is not None and (last_reply is None or type(last_reply) in (NotLeader, GroupNotFound)):
                 # The node may be dead. Any other node with a replica can coordinate.
                 router.record_failure(descriptor, node, None)

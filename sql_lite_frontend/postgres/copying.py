@@ -10,10 +10,11 @@ from argosy.sql.base.datatypes.columns import column_reader
 from argosy.sql.base.datatypes.pg_types import data_type, text_decoder
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.text_formats.encodings import UTF8, find_encoding, invalid_bytes
 from argosy.sql.copying.binary import BINARY_HEADER, BINARY_TRAILER, BinaryCopyDecoder, binary_row_encoder
-from argosy.sql.copying.decoder import RECORD_CHARS_MAX, RowDecoder
+from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.copying.encoder import RowWriter
 from argosy.sql.copying.options import END_OF_DATA, CopyOptions, build_options
 from argosy.sql.executor.references.enforcement import run_deferred_checks

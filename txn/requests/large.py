@@ -48,7 +48,6 @@ class AtPrimary:
     primary: bytes
     txn_id: bytes
     start_ts: int
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -100,6 +99,7 @@ class BeginLargeTxn(AtPrimary, RangeCommand, Message, frozen=True, tag=Tag.BEGIN
     permission: ClassVar[Permission] = "keys"
     row_count: ClassVar[int] = 1
     only_deletes: ClassVar[bool] = True  # A full disk must accept a large DELETE. It refuses the prewrites of others.
+    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -163,6 +163,7 @@ class HeartbeatTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.HEARTBEA
     start_ts: UInt
     seal_seconds: float
     permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -212,6 +213,7 @@ class CommitLargeTxn(AtPrimary, ResolutionCommand, Message, frozen=True, tag=Tag
     start_ts: UInt
     commit_ts: UInt
     permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -270,6 +272,7 @@ class PushTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.PUSH_TXN):
     txn_id: bytes
     start_ts: UInt
     needs_timestamp: ClassVar[bool] = True
+    since: ClassVar[int] = SIZES_VERSION
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the outcome like a key (rules R1 and R2)."""
@@ -298,6 +301,7 @@ class AwaitLargeTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.AWAIT_L
     start_ts: UInt
     wait_seconds: float
     wants_spans: bool
+    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -368,6 +372,7 @@ class EndLargeTxn(AtPrimary, ResolutionCommand, Message, frozen=True, tag=Tag.EN
     primary: bytes
     txn_id: bytes
     start_ts: UInt
+    since: ClassVar[int] = SIZES_VERSION
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
         """Remove the record if it exists."""

@@ -153,7 +153,6 @@ class Simulation:
         self.world.network.link_model, self.world.network.encode_payloads = random_link_model(seed), rng.random() < 0.1
         create_workload = WORKLOADS[workload] if isinstance(workload, str) else workload
         self.workload: Workload = create_workload(Random(rng.random()), lambda: self.world.now)
-        self.world.network.large_bytes_per_second = self.workload.large_bytes_per_second
         self.workload.attach_model(self.cluster.safety.mvcc_model)
         self._watch_checker: WatchReplyChecker | None = None  # Only `run` lowers the limits of watches.
         seeds = [node.address for node in self.cluster.nodes]
@@ -188,6 +187,7 @@ class Simulation:
         return self
 
     def _run(self) -> None:
+        self.world.network.large_bytes_per_second = self.workload.large_bytes_per_second
         self.workload.clocks_are_bounded = not self._wild_clocks
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
         self._watch_checker = WatchReplyChecker(random_watch_limits(self.world.seed))

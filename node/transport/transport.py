@@ -47,7 +47,6 @@ from argosy.node.transport.handshake import (
     prefer_new_connection,
 )
 from argosy.node.transport.heartbeat import reason_to_close
-from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.node.transport.local_socket import LocalListener, connect_local
 from argosy.node.transport.sockets import (
     READ,
@@ -403,8 +402,6 @@ class Transport:
             self._clients.add(conn.conn_id)
             conn.decoder.defer_batches = True
         conn.decoder.finish_handshake(allowed_kinds(local, remote))
-        if FrameKind.FRAGMENT in conn.decoder.kinds:
-            conn.large = LargeMessageQueue()
         user = conn.client_user() if remote.role == PeerRole.CLIENT else ""
         self._events.append(Connected(conn.conn_id, remote, user, negotiate(local, remote)))
 
@@ -430,7 +427,7 @@ class Transport:
                 frames = conn.decoder.feed(received) if conn.tls is None else conn.decode_frames(received)
                 for kind, payload in frames:
                     self._events.append(Frame(conn.conn_id, kind, payload))
-                if not frames or conn.decoder.fragments:
+                if not frames:
                     self.large_frame_at = self._now
                     self._events.append(PartialFrame(conn.conn_id))
             else:
@@ -469,8 +466,7 @@ class Transport:
             self._drop(conn, reason)
             return False
         try:
-            rest = payload if conn.large is None else conn.large.divert(kind, payload)
-            for frame in () if rest is None else encode_frames(kind, rest):
+            for frame in encode_frames(kind, payload):
                 conn.enqueue(frame)
         except ValueError as error:
             self._drop(conn, str(error))
@@ -510,7 +506,7 @@ class Transport:
 
     def _write(self, conn: Connection) -> None:
         """Write once, and wait for the socket to become writable if bytes remain."""
-        if conn.outbox_bytes > RECEIVED_BYTES_MAX or (conn.large is not None and conn.large.size):
+        if conn.outbox_bytes > RECEIVED_BYTES_MAX:
             self.large_frame_at = self._now
         try:
             has_more = conn.write(self._now)

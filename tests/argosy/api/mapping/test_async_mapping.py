@@ -3,8 +3,7 @@
 import pytest
 
 import argosy
-from argosy.api.mapping import asynchronous
-from tests.txn.support.write_limit import limit_writes
+from argosy.api.mapping import asynchronous, rows
 
 
 @pytest.fixture
@@ -51,9 +50,9 @@ async def test_methods_on_a_transaction_and_a_snapshot(db):
 async def test_clear_beyond_the_transaction_limit(db, monkeypatch):
     users = db.mapping("users")
     await users.update(dict.fromkeys(range(9)))
-    limit_writes(monkeypatch, db._core, 5)
+    monkeypatch.setattr(rows, "TRANSACTION_KEYS_MAX", 5)
     monkeypatch.setattr(asynchronous, "CLEAR_BATCH_KEYS", 3)
-    with pytest.raises(argosy.BadInput, match="too large"):
+    with pytest.raises(argosy.BadInput, match="atomic=False"):
         await users.clear()
     assert await users.count() == 9
     await users.clear(atomic=False)

@@ -182,7 +182,7 @@ TRANSIENT_INDEXES = (  # created and dropped during the run
     ("UNIQUE INDEX", "log_pair", "log (source, id)"),
     ("INDEX", "archive_target", "archive (target)"),
 )
-# Only the first and the last account collide, so the build fails after its first batch, and must remove the index.
+# Only the first and the last account collide, so a build in small batches fails late, and must remove the index.
 FAILING_INDEX = f"CREATE UNIQUE INDEX accounts_clash ON accounts ((id % {ACCOUNTS - 1}))"
 UPDATE_STATEMENTS: tuple[tuple[str, tuple[int, ...]], ...] = (  # each with the bounds of its parameters
     ("UPDATE log SET looked = looked + 1 WHERE source = ?", (ACCOUNTS,)),
